@@ -41,9 +41,6 @@ class Result:
     def retry_of(self, check: str) -> "Result":
         return Result.read(self.log.parent, f"{self.name}.retry.{check}")
 
-    def earlier_failure(self) -> pathlib.Path:
-        return self.log.with_name(f"{self.name}.failed.log")
-
     def flaky(self) -> list[str]:
         """Returns the checks that have timed out, and have passed their retry."""
         return [check for check in self.timed_out() if (retry := self.retry_of(check)).code == 0 and retry.lines("PASS")]

@@ -48,6 +48,7 @@ class Load:
         self.problems, self.ending = [], False
         self.threads = [threading.Thread(target=self.work, args=(number,), daemon=True) for number in range(clients)]
         for thread in self.threads:
+            thread.wrong_results = lambda: self.problems
             thread.start()
 
     def advance(self, requests):

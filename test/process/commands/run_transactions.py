@@ -18,6 +18,9 @@ class Counter(threading.Thread):
         self.ports, self.at, self.stop = ports, number, threading.Event()
         self.counted, self.unknown, self.refused, self.problems = [], 0, 0, []
 
+    def wrong_results(self):
+        return self.problems
+
     def run(self):
         while not self.stop.is_set():
             try:

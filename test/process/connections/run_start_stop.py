@@ -83,6 +83,9 @@ class Counter(threading.Thread):
         self.client, self.key, self.replies, self.bad, self.end = Client(port), key, 0, [], None
         self.start()
 
+    def wrong_results(self):
+        return self.bad
+
     def run(self):
         sender = threading.Thread(target=self.send)
         sender.start()

@@ -74,6 +74,9 @@ class Repeater(threading.Thread):
             self.wrong = "%s to %d: %r" % (commands, value, reply)
         self.value = value
 
+    def wrong_results(self):
+        return [self.wrong] if self.wrong else []
+
     def run(self):
         try:
             with Client(self.ports[0], 30) as client:

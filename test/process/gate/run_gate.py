@@ -60,7 +60,7 @@ def four_timeouts_fail(workspace):
 
 def wrong_results_are_not_retried(workspace):
     names = ("unexpected_exception.", "wrong_reply.", "wrong_reply_then_late_cleanup.", "wrong_reply_in_a_thread.", "write_never_shows.",
-             "crash_and_restart.")
+             "wrong_reply_in_a_pool.", "client_has_given_up.", "writes_lost_before_a_timeout.", "crash_and_restart.")
     gate = Gate(workspace, *("--only %s --only good" % name for name in names))
     gate.expect_counts(len(names), len(names))
     expect(gate.attempts() == {**dict.fromkeys(names, 1), "good": len(names)}, "the attempts: %s" % gate.attempts())
@@ -74,16 +74,16 @@ def misspelt_check_fails(workspace):
 
 def resumes(workspace):
     gate = Gate(workspace, "--only good", "--only wrong_reply.")
-    gate.expect_counts(1, 1)
-    gate.run()
-    gate.expect_counts(2, 0)
-    expect(gate.attempts() == {"good": 1, "wrong_reply.": 2}, "the attempts: %s" % gate.attempts())
-    expect("run_1 has failed before" in gate.summary.stdout, "the summary forgets the failure")
     (gate.logs / "run_0.result").unlink()  # So it looks when CTest was stopped during that test.
     gate.summary = gate.script("test_summary", "--seconds", "0", gate.logs)
-    gate.expect_counts(2, 1)
+    gate.expect_counts(1, 2)
+    gate.run()
+    gate.expect_counts(1, 1)
+    expect(gate.attempts() == {"good": 2, "wrong_reply.": 1}, "a wrong result has run again on the same code: %s" % gate.attempts())
+    (gate.logs / "code-has-changed").touch()
     gate.run()
     gate.expect_counts(2, 0)
+    expect(gate.attempts() == {"good": 2, "wrong_reply.": 2}, "the attempts after a change: %s" % gate.attempts())
 
 
 def main():

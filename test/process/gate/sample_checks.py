@@ -2,12 +2,15 @@
 """Checks that go wrong in each of the ways that the runner must tell apart, for run_gate.py.
 
 Each goes wrong only at its first attempt, so a retry would hide it. ATTEMPTS names the folder that counts the attempts."""
+import concurrent.futures
 import os
 import signal
 import threading
 
 from harness import cluster
+from harness.busy_client import BusyClient
 from harness.cluster import Cluster, expect, wait_for
+from harness.load import Load
 from harness.runner import Runner
 
 cluster.GRACE_S = 0.2
@@ -51,6 +54,28 @@ def write_never_shows(workspace):
         wait_for(lambda: client("GET", "k") == b"v", "the write", 0.05)
 
 
+def wrong_reply_in_a_pool(workspace):
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(wrong_reply, workspace)
+    late(workspace)
+
+
+def client_has_given_up(workspace):
+    BusyClient(Cluster(workspace.path, 1).start().nodes[0].client, lambda *_: wrong_reply(workspace)).join()
+    late(workspace)
+
+
+def writes_lost_before_a_timeout(workspace):
+    cluster = Cluster(workspace.path, 1).start()
+    load = Load(cluster.ports(), keys=100, read_share=0)
+    load.start()
+    wait_for(lambda: load.writes, "a write")
+    load.quiesce()
+    with cluster.nodes[0].client_connection() as client:
+        client("FLUSHALL")
+    late(workspace)
+
+
 def crash_and_restart(workspace):
     node = Cluster(workspace.path, 1).start().nodes[0]
     node.process.send_signal(signal.SIGABRT)
@@ -71,7 +96,7 @@ def main():
                 fault(workspace)
         runner.check(name, attempt)
     for check in (hangs, unexpected_exception, wrong_reply, wrong_reply_then_late_cleanup, wrong_reply_in_a_thread, write_never_shows,
-                  crash_and_restart):
+                  wrong_reply_in_a_pool, client_has_given_up, writes_lost_before_a_timeout, crash_and_restart):
         add(check.__name__ + ".", check)
     for number in range(4):
         add("late_%d" % number, late)

@@ -257,9 +257,9 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def crash(self):
-        """Returns a list with the description of the crash, if the last process has ended in one."""
+        """Returns a list with a description if the last process has crashed, or has ended with an error."""
         code = self.process and self.process.poll()
-        return ["node %d ended with %d: %s" % (self.number, code, self.tail())] if code and -code in CRASH_SIGNALS else []
+        return ["node %d ended with %d: %s" % (self.number, code, self.tail())] if code and (code > 0 or -code in CRASH_SIGNALS) else []
 
     def inside(self):
         """Where its ports can be reached."""
@@ -311,9 +311,8 @@ _crashes = []  # Of nodes that the current check has started again since.
 
 
 def crashes():
-    """Describes the nodes that have crashed in the current check, or that have ended with an error and are still down."""
-    errors = ["node %d ended with %d: %s" % (node.number, node.process.returncode, node.tail()) for node in _nodes if (node.process.poll() or 0) > 0]
-    return _crashes + errors + [text for owner in (*_nodes, *_demos) for text in owner.crash()]
+    """Describes the nodes that have crashed or have ended with an error in the current check."""
+    return _crashes + [text for owner in (*_nodes, *_demos) for text in owner.crash()]
 
 
 @atexit.register

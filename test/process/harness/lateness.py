@@ -1,6 +1,9 @@
 """Tells a check that was only late from one that has met a wrong result. Only the former may run again."""
+import concurrent.futures
+import contextlib
 import subprocess
 import threading
+from unittest import mock
 
 from harness.cluster import Failure, Timeout, crashes
 
@@ -12,24 +15,26 @@ class TimeLimit(BaseException):
 TIMEOUTS = (Timeout, TimeLimit, TimeoutError, subprocess.TimeoutExpired)
 
 
-class Observer:
+class Observer(contextlib.ExitStack):
     """Notes what goes wrong outside the main thread while one check runs.
 
     A crashed node, or a client thread that has ended on a wrong reply, usually shows in the main thread only as a wait that
     never ends. Without this class, such a check would count as late, and its retry could hide the bug."""
 
     def __enter__(self):
-        self.earlier_threads, self.thread_errors, self.hook = set(threading.enumerate()), [], threading.excepthook
-        threading.excepthook = self.note
+        self.threads, self.errors = [], []
+        self.watch(threading.Thread, "start", self.threads.append)
+        self.watch(threading, "excepthook", lambda event: event.thread in self.threads and self.errors.append(event.exc_value))
+        self.watch(concurrent.futures.Future, "set_exception", lambda _, error: self.errors.append(error))
         return self
 
-    def __exit__(self, *_):
-        threading.excepthook = self.hook
+    def watch(self, owner, name, note):
+        original = getattr(owner, name)
 
-    def note(self, event):
-        self.hook(event)
-        if event.thread not in self.earlier_threads and not self.is_timeout(event.exc_value):
-            self.thread_errors.append("a thread has ended with %r" % event.exc_value)
+        def noted(*arguments):
+            note(*arguments)
+            return original(*arguments)
+        self.enter_context(mock.patch.object(owner, name, noted))
 
     @staticmethod
     def is_timeout(error):
@@ -40,6 +45,6 @@ class Observer:
         return isinstance(error, TIMEOUTS) and not cause
 
     def wrong_results(self):
-        """A thread that judges replies takes part by having a method of this name."""
-        loads = [thread for thread in threading.enumerate() if thread not in self.earlier_threads and hasattr(thread, "wrong_results")]
-        return [*crashes(), *self.thread_errors, *(text for load in loads for text in load.wrong_results())]
+        """A thread that collects wrong replies takes part by having a method of this name."""
+        found = crashes() + ["a thread has failed with %r" % error for error in self.errors if not self.is_timeout(error)]
+        return found + [str(result) for thread in self.threads[:] if hasattr(thread, "wrong_results") for result in thread.wrong_results()]

@@ -7,13 +7,14 @@ Every key has one writer, and the values written to it increase. What is known o
 A read must return at least what was acked or seen before it was sent, or a value of unknown outcome.
 """
 import collections
+import contextlib
 import random
 import selectors
 import socket
 import threading
 import time
 
-from harness.cluster import slot_of
+from harness.cluster import Failure, expect, slot_of
 from harness.resp import Client, Error, ReplyBuffer, encode
 
 
@@ -73,7 +74,14 @@ class Load(threading.Thread):
             raise self.failure
 
     def wrong_results(self):
-        return [*self.stale, *self.wrong, *self.unexpected]
+        """A check that has timed out has not come to its own comparison, so this also looks for lost writes if a node answers."""
+        lost = []
+        for port in self.ports if self.is_alive() and self.quiesce() else ():
+            with contextlib.suppress(OSError, Failure):
+                lost = self.verify(port)[0]
+                break
+        self.stopping.set()
+        return [*lost, *self.stale, *self.wrong, *self.unexpected, *filter(None, [self.failure])]
 
     def quiesce(self, limit=20.0):
         """Issues nothing more and waits until every command has an outcome."""
@@ -91,6 +99,7 @@ class Load(threading.Thread):
             for first in range(0, len(self.names), 500):
                 batch = self.names[first:first + 500]
                 for name, reply in zip(batch, client.pipeline([(b"GET", n) for n in batch])):
+                    expect(not isinstance(reply, Error), "GET %s answers %s" % (name.decode(), reply))
                     key = self.number[name]
                     floor = max(self.acked[key], self.seen[key])
                     value = self.value_of(name, reply)

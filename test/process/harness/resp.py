@@ -2,6 +2,8 @@
 import socket
 import threading
 
+NOT_YET = (b"-CLUSTERDOWN", b"-INDETERMINATE", b"-LOADING", b"-MISCONF", b"-TRYAGAIN")  # These errors end by themselves.
+
 
 class Error(str):
     """An error reply. Not raised: tests want to look at it."""
@@ -16,7 +18,7 @@ class Map(dict):
 
 
 class RepliesRead(threading.local):
-    """How many replies this thread has read from any Client, not counting errors."""
+    """How many replies this thread has read from any Client, not counting the errors in NOT_YET."""
     count = 0
 
 
@@ -64,7 +66,7 @@ class Client:
         if not line.endswith(b"\r\n"):
             raise ConnectionError("the connection to port %d ended" % self.port)
         kind, rest = line[:1], line[1:-2]
-        replies_read.count += kind != b"-"
+        replies_read.count += not line.startswith(NOT_YET)
         if kind == b"+":
             return Status(rest)
         if kind == b"-":

@@ -66,6 +66,9 @@ class Writer(threading.Thread):
                 self.client = None
         raise Failure("ten connections in a row have ended")
 
+    def wrong_results(self):
+        return [self.failure] if self.failure else []
+
     def run(self):
         try:
             for key in itertools.cycle(self.counts):
