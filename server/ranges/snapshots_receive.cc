@@ -240,6 +240,7 @@ void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
   if (!chunk) return;
   for (auto& [key, incoming] : incoming_) {
     if (incoming.from != from || incoming.transfer != chunk->transfer) continue;
+    if (incoming.installing) return;  // The log has its mark, so a late chunk must not end the transfer.
     const auto& files = incoming.begin.files;
     if (crc32c(chunk->data) != chunk->crc || chunk->file >= files.size() ||
         chunk->offset + chunk->data.size() > files[chunk->file].bytes) {
