@@ -5,7 +5,7 @@ FROM debian:12-slim AS build
 ARG PACKAGE=
 WORKDIR /src
 # What building needs changes seldom: a layer of its own.
-COPY scripts/lib.sh scripts/lib.sh
+COPY scripts/lib.sh scripts/build_progress.sh scripts/
 RUN [ -n "$PACKAGE" ] || bash -c 'source scripts/lib.sh && install_packages "${BUILD_PACKAGES[@]}"'
 COPY . .
 RUN if [ -n "$PACKAGE" ]; then dpkg-deb --extract "$PACKAGE" /tmp/package && cp /tmp/package/usr/bin/cairnd /cairnd; \
