@@ -32,7 +32,8 @@ function throwAsSilence(error) {
 
 // An error that is thrown has `problem`, if the node has told one.
 export async function ask(path, method = "GET", body = undefined) {
-  const headers = access.token ? { Authorization: authorization() } : {};
+  const credentials = () => (access.token ? authorization() : undefined);
+  const headers = access.token ? { Authorization: credentials() } : {};
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const reply = await fetch(path, {
     method,
@@ -44,6 +45,8 @@ export async function ask(path, method = "GET", body = undefined) {
   noteProcess(processOf(reply));
   if (!reply.ok) {
     const problem = await reply.json().catch(() => ({}));
+    // The user may have logged in while this request was under way. Its refusal must not lock the page again.
+    if (reply.status === 401 && method === "GET" && headers.Authorization !== credentials()) return ask(path);
     if (reply.status === 401) throw new Unauthorized(problem.detail);
     throw Object.assign(new Error(problem.detail || "the node answers " + reply.status), { problem });
   }

@@ -18,6 +18,14 @@ from harness.lab import Lab, output_of
 from harness.resp import Client, Error
 from harness.runner import Runner
 
+LOGIN_DURING_A_REQUEST = """import("/console/api.js").then(({ access, ask }) => {
+  const token = access.token;
+  access.token = null;
+  const reply = ask("/v1/lab");
+  access.token = token;
+  return reply.then((answer) => answer.status, () => 401);
+})"""
+
 
 def cut_leader_is_replaced(lab):
     old = wait_for(lambda: lab.leader(1), "a leader")
@@ -231,6 +239,7 @@ def page(workspace):
         browser.enter("#token", TOKEN)
         browser.click("#gate button")
         shows(browser, "#node-3", MARKUP)
+        expect(browser.value(LOGIN_DURING_A_REQUEST) == 200, "a request from before the login locks the page again")
         expect(browser.value("document.querySelector('#node-2 a').href") == "http://127.0.0.1:%d/" % lab.admin(1), "the link")
         pid = lab.pids()[1]
         browser.click("[aria-label='Pause node 2']")
