@@ -8,6 +8,7 @@ import itertools
 import json
 import os
 import random
+import shutil
 import subprocess
 import time
 
@@ -124,6 +125,15 @@ def restart_without_space(node, disk):
     node.wait_ready()
 
 
+def wait_for_reserve(disk):
+    """Waits until the reserve has taken back the space of finished flushes, or holds enough for a compaction anyway.
+
+    A program that takes the space of each flush that a kill interrupts can use up the reserve. Writes then resume only when
+    that program frees space (docs/operating/disk.md). quick_restarts checks that the node still starts in that case."""
+    reserve = os.path.join(os.path.dirname(disk.filler), "data", "RESERVE")
+    wait_for(lambda: shutil.disk_usage(reserve).free < 256 << 10 or os.path.getsize(reserve) >= 8 << 20, "the reserve to grow again")
+
+
 def quick_restarts(workspace):
     """Another program fills the disk during compactions. The node then gets no time to shorten its log between its starts."""
     cluster, disks = start(workspace, 1, 128 << 20, {"storage.compression": "none"})
@@ -170,6 +180,8 @@ def way_out(workspace, nodes, size, foreign, strict):
                 return False
             wait_for(is_full, "the disks to be full, and status to say so", 120, 0 if foreign else 0.1)
         for _ in range(10):
+            if foreign:
+                wait_for_reserve(disks[0])
             restart_without_space(first, disks[0])
             with first.client_connection(60) as client:
                 expect(in_batches(client, "STRLEN", keys) == [VALUE] * len(keys), "keys are missing after a start")
