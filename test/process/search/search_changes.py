@@ -2,8 +2,9 @@
 import random
 import re
 import shlex
+import time
 
-from harness.cluster import expect, wait_for
+from harness.cluster import expect, expect_in_time, wait_for
 from harness.resp import Error
 from search_cluster import named, rows_of
 from search_documents import equal
@@ -145,7 +146,10 @@ def cursors(shared):
     client.must(*query, "WITHCURSOR", "COUNT", 1, "MAXIDLE", 20)
     wait_for(lambda: open_cursors() == 0, "the end of an idle cursor")
     two_rows = ["FT.AGGREGATE", "i", "@n>=98", "WITHCURSOR", "COUNT", 1]
+    began = time.monotonic()
     replies = client.pipeline([two_rows] * 513)
+    if not isinstance(replies[-1], Error):  # A cursor that has been idle for 5 s rightly gives way to a new one.
+        expect_in_time(time.monotonic() - began, 5, "513 cursors were opened")
     opened = [reply[1] for reply in replies if not isinstance(reply, Error)]
     expect("512 open cursors" in replies[-1] and len(opened) == open_cursors() == 512, "the limit of cursors: %r" % (replies[-1],))
     equal(set(client.pipeline([["FT.CURSOR", "DEL", "i", cursor] for cursor in opened])), {"OK"}, "FT.CURSOR DEL")
