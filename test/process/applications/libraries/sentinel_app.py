@@ -46,14 +46,19 @@ def celery(role):
         say("ok", "write")
         return n
 
-    earlier = []
+    earlier, oldest_since = [], [0]
 
     def submit(n):
         earlier.append((n, job.delay(n)))
-        if len(earlier) > 2:
-            number, result = earlier.pop(0)
+        # A slow worker may lag behind by any number of jobs. A kill may lose the oldest one, so that gets only 20 looks.
+        while earlier:
+            number, result = earlier[0]
             if result.successful():
                 say(*(("ok", "result") if result.result == number else ("wrong", "job", number, "gave", result.result)))
+            elif n < oldest_since[0] + 20:
+                break
+            del earlier[0]
+            oldest_since[0] = n
 
     if role == "worker":
         app.worker_main(["--quiet", "worker", "--concurrency=1", "--without-mingle"])
