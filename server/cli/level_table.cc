@@ -116,6 +116,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLoadOriginsLevel, "leaders follow their clients"},
     {kFeedsLevel, "a keyspace may have a feed of changes"},
     {kSnapshotCountsLevel, "a snapshot carries its count of keys"},
+    {kLiveUndoLevel, "a deleted keyspace can be restored while its clients keep running"},
+    {kLargeFeedPagesLevel, "a feed publishes larger batches when it has a backlog"},
+    {kFeedGapsLevel, "FLUSHDB, SWAPDB and `--replace` write a `gap` into a feed instead of being refused"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

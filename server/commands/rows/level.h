@@ -82,7 +82,10 @@ inline constexpr uint32_t kLeaderZonesLevel = 23;
 inline constexpr uint32_t kLoadOriginsLevel = 23;
 inline constexpr uint32_t kFeedsLevel = 23;
 inline constexpr uint32_t kSnapshotCountsLevel = 23;
+inline constexpr uint32_t kLiveUndoLevel = 24;
+inline constexpr uint32_t kLargeFeedPagesLevel = 24;
+inline constexpr uint32_t kFeedGapsLevel = 24;
 
-inline constexpr uint32_t kBuildLevel = 23;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 24;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server
