@@ -66,9 +66,9 @@ void Invariants::after_turn(SimMachine& machine) {
                        machine.name()));
     }
     // Two replicas that would both answer reads without asking anybody, at one true instant.
-    if (!core.may_serve(machine.clock().now()) || machine.paused()) continue;
+    if (!core.may_serve(machine.clock().now()) || !keeps_time(machine)) continue;
     for (const auto& other : machines_) {
-      if (other.get() == &machine || !other->running() || other->paused()) continue;
+      if (other.get() == &machine || !keeps_time(*other)) continue;
       const auto theirs = other->node()->replicas().find(id);
       if (theirs == other->node()->replicas().end()) continue;
       if (theirs->second->core().may_serve(other->clock().now())) {
@@ -78,12 +78,19 @@ void Invariants::after_turn(SimMachine& machine) {
   }
 }
 
+// After a stop of its clock, a node's consensus cores count on promises that have ended. The node must not answer reads
+// by them, which the history of the clients shows.
+bool Invariants::keeps_time(SimMachine& machine) const {
+  return machine.running() && !machine.paused() &&
+         world_.now() > machine.clock().stopped_until() + 2 * machine.options().link.promise;
+}
+
 // A range that is new must not serve beside the one that it came from.
 void Invariants::check_slots(SimMachine& machine, const server::Replica& replica) {
-  if (!replica.leads() || !replica.core().may_serve(machine.clock().now()) || machine.paused()) return;
+  if (!replica.leads() || !replica.core().may_serve(machine.clock().now()) || !keeps_time(machine)) return;
   const sharding::RangeDescriptor& own = replica.shape();
   for (const auto& other : machines_) {
-    if (!other->running() || other->paused()) continue;
+    if (!keeps_time(*other)) continue;
     for (const auto& [id, theirs] : other->node()->replicas()) {
       const sharding::RangeDescriptor& shape = theirs->shape();
       if (id == own.id || !shape.overlaps(own)) continue;
@@ -99,7 +106,7 @@ void Invariants::replica_gone(SimMachine& machine, RangeId range, ReplicaId repl
   const sharding::RangeDescriptor* row = machine.node()->directory().find_range(range);
   if (row == nullptr || consensus::is_convergent(row->keyspace_id)) return;  // it has merged, or has no leader
   for (const auto& other : machines_) {
-    if (!other->running() || other->paused()) continue;
+    if (!keeps_time(*other)) continue;
     const auto leader = other->node()->replicas().find(range);
     if (leader == other->node()->replicas().end() || !leader->second->core().may_serve(other->clock().now())) continue;
     const consensus::Member* member = leader->second->core().configuration().find(machine.node()->identity().node);

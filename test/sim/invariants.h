@@ -32,6 +32,7 @@ class Invariants {
     Instant since = 0;
   };
   void fail(std::string text);
+  bool keeps_time(SimMachine& machine) const;
   void check_slots(SimMachine& machine, const server::Replica& replica);
   void replica_gone(SimMachine& machine, RangeId range, ReplicaId replica);
 

@@ -118,7 +118,7 @@ class Life {
       o.replica.bulk_piece_bytes = r.between(200, 2000);
     }
     if (r.chance(0.4)) o.replica.guessing_runs = 0;  // Scripts across ranges wait from their first miss.
-    const bool chunks = r.chance(0.4);               // nearly every value is a long one
+    const bool chunks = aim.choose("chunks", r.chance(0.4));  // nearly every value is a long one
     if (chunks) {
       o.replica.whole_bytes_max = r.between(0, 6);
       o.replica.chunk_bytes = static_cast<uint32_t>(r.between(3, 30));

@@ -51,7 +51,9 @@ const std::vector<std::string>& fault_kinds() {
                                                   "41 log cut short",
                                                   "42 read error",
                                                   "43 short read",
-                                                  "44 damaged manifest"};
+                                                  "44 damaged manifest",
+"45 host pause",
+"46 hidden host pause"};
   return kKinds;
 }
 
@@ -157,6 +159,24 @@ void Nemesis::vote_left(SimMachine& machine) {
     hit("31 lost write");
     power_loss(machine);
   });
+}
+
+// The host pauses the virtual machine of a leader, which stops its monotonic clock. A `hidden` pause stops the wall clock
+// too. The machine hears of its peers a little later than of its clients, as a kernel may report sockets in any order.
+bool Nemesis::pause_by_host(bool hidden) {
+  SimMachine* paused = leader_machine();
+  if (paused == nullptr || paused->paused()) return false;
+  const Duration time = random_.between(300, 2500) * kMillisecond;
+  paused->pause(time);
+  paused->clock().stop_for(time);
+  if (hidden) paused->clock().jump_wall(-static_cast<int64_t>(time / kMillisecond));
+  for (const auto& m : machines_) {
+    if (m.get() != paused) cut_both(m->address(), paused->address());
+  }
+  world_.after(time + random_.between(1, 200) * kMillisecond, [this, running = running_] {
+    if (*running) network_.heal_all();
+  });
+  return true;
 }
 
 void Nemesis::cut_both(const std::string& a, const std::string& b) {
@@ -459,6 +479,8 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
     }
     return true;
   });
+  add("45 host pause", "process", [this] { return pause_by_host(false); });
+  add("46 hidden host pause", "process", [this] { return pause_by_host(true); });
   // Not a fault of the catalogue, but what makes rows come from disk.
   add("cold page cache", "disk", [this] {
     SimMachine& m = any();

@@ -42,6 +42,7 @@ class Nemesis {
   SimMachine* leader_machine();  // leads some range
   void revive(SimMachine& machine, Duration after);
   void power_loss(SimMachine& machine);
+  bool pause_by_host(bool hidden);
   void cut_both(const std::string& a, const std::string& b);
   void for_a_while(Duration mean, Task undo);
   std::vector<Kind> all_kinds();

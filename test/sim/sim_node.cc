@@ -211,6 +211,7 @@ bool SimMachine::start() {
 void SimMachine::bury(bool power, const storage::CrashOptions& crash) {
   if (before_end) before_end(*this);
   life_->process->alive = false;
+  clock_.resume();
   network_.detach(address_);
   dead_disk_ = true;
   crash_in_ = 0;
@@ -243,7 +244,7 @@ void SimMachine::set_wait_for_leader(Duration time) {
 }
 
 void SimMachine::pause(Duration d) {
-  if (life_) life_->process->paused_until = world_.now() + d;
+  if (life_) life_->process->paused_until = std::max(world_.now() + d, clock_.stopped_until());
 }
 bool SimMachine::paused() const { return life_ && life_->process->paused_until > world_.now(); }
 void SimMachine::set_slowness(uint64_t slowness) {

@@ -113,13 +113,14 @@ class World {
   std::vector<size_t> free_places_;
 };
 
-// One node's clocks. The monotonic one drifts; the wall clock also jumps, freezes and strobes.
+// One node's clocks. The monotonic one drifts, and stops while the host pauses the machine. The wall clock also jumps,
+// freezes and strobes.
 class SimClock final : public Clock {
  public:
   explicit SimClock(World& world) : world_(world) {}
   Instant now() const override {
     world_.count_step();
-    const uint64_t elapsed = world_.now() - since_;
+    const uint64_t elapsed = running_time() - since_;
     return base_ + elapsed + static_cast<uint64_t>(static_cast<int64_t>(elapsed) / 1'000'000 * drift_ppm_);
   }
   uint64_t wall_ms() const override {
@@ -128,9 +129,19 @@ class SimClock final : public Clock {
   }
   void set_drift(int64_t ppm) {
     base_ = now();
-    since_ = world_.now();
+    since_ = running_time();
     drift_ppm_ = ppm;
   }
+  void stop_for(Duration time) {
+    stopped_for_ += time;
+    stopped_until_ = world_.now() + time;
+  }
+  void resume() {
+    stopped_for_ = world_.now() - running_time();
+    stopped_until_ = std::min(stopped_until_, world_.now());
+  }
+  Instant stopped_until() const { return stopped_until_; }
+  Duration stopped_for() const { return stopped_for_; }  // The sum of all stops.
   void jump_wall(int64_t ms) { wall_offset_ms_ += ms; }
   void set_wall_offset(int64_t ms) { wall_offset_ms_ = ms; }
   void freeze_wall(bool frozen) {
@@ -143,7 +154,11 @@ class SimClock final : public Clock {
   }
 
  private:
+  Instant running_time() const { return std::max(world_.now(), stopped_until_) - stopped_for_; }
+
   World& world_;
+  Instant stopped_until_ = 0;
+  Duration stopped_for_ = 0;
   Instant base_ = kSecond;
   Instant since_ = kSecond;
   int64_t drift_ppm_ = 0;
@@ -170,15 +185,7 @@ class SimExecutor final : public Executor {
     auto live = std::make_shared<bool>(true);
     timers_[id] = live;
     // A late wake-up is normal.
-    const Duration real = clock_.real(delay) + world_.scheduling.between(1000, 100'000);
-    world_.after(real, [this, process = process_, live, id, task = std::move(task)]() mutable {
-      if (!process->alive || !*live) return;
-      schedule(world_.now(), [this, live, id, task = std::move(task)]() mutable {
-        if (!*live) return;
-        timers_.erase(id);
-        task();
-      });
-    });
+    arm(clock_.real(delay) + world_.scheduling.between(1000, 100'000), id, live, std::move(task));
     return id;
   }
   void cancel(TimerId timer) override {
@@ -189,6 +196,19 @@ class SimExecutor final : public Executor {
   }
 
  private:
+  // A timer goes by the monotonic clock, so it fires later by the time for which that clock stops.
+  void arm(Duration real, TimerId id, const std::shared_ptr<bool>& live, Task task) {
+    const Duration stopped = clock_.stopped_for();
+    world_.after(real, [this, process = process_, stopped, live, id, task = std::move(task)]() mutable {
+      if (!process->alive || !*live) return;
+      if (clock_.stopped_for() > stopped) return arm(clock_.stopped_for() - stopped, id, live, std::move(task));
+      schedule(world_.now(), [this, live, id, task = std::move(task)]() mutable {
+        if (!*live) return;
+        timers_.erase(id);
+        task();
+      });
+    });
+  }
   void schedule(Instant at, Task task) {
     if (!process_->alive) return;
     last_ = std::max(last_ + 1, at);

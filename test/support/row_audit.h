@@ -1,8 +1,10 @@
-// Looks at all rows of a range in their order, for rows of collections and series that no key owns and for wrong marks.
+// Looks at all rows of a range in their order, for rows that no key owns, for missing chunks and for wrong marks.
 #pragma once
 
+#include <algorithm>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "server/commands/rows/row_format.h"
 #include "sharding/key_encoding.h"
@@ -20,6 +22,10 @@ class RowAudit {
     if (key->kind == sharding::RowKind::kCollection || key->kind == sharding::RowKind::kElement ||
         key->kind == sharding::RowKind::kBlock)
       versions_.insert(key->version);
+    if (key->kind == sharding::RowKind::kChunk) chunks_.insert({key->owner, key->version});
+    if (server::ElementValue field; key->kind == sharding::RowKind::kElement &&
+                                    decode_element(server::Encoding::kExplodedHash, value, field) && field.chunked)
+      named_.insert({key->version, field.version});
     if (server::MetaRow meta; key->kind == sharding::RowKind::kMeta && decode_meta_row(value, meta)) end_key(meta);
   }
   // Empty: all is well.
@@ -32,13 +38,19 @@ class RowAudit {
   void end_key(const server::MetaRow& meta) {
     versions_.erase(meta.version);
     if (!versions_.empty()) problem_ = "nobody owns some rows of " + user_key_;
+    if (meta.encoding == server::Encoding::kChunkedString) named_.insert({0, meta.version});
+    if (!std::ranges::includes(named_, chunks_)) problem_ = "nobody owns some chunks of " + user_key_;
+    if (!std::ranges::includes(chunks_, named_)) problem_ = "chunks are missing of " + user_key_;
     if (marked_ != meta.has_more_rows()) problem_ = (marked_ ? "a mark is left of " : "no row marks ") + user_key_;
     versions_.clear();
+    chunks_.clear();
+    named_.clear();
     marked_ = false;
   }
 
   std::string user_key_, problem_;
   std::set<uint64_t> versions_;
+  std::set<std::pair<uint64_t, uint64_t>> chunks_, named_;  // The owner and the version of each long value.
   bool marked_ = false;
 };
 
