@@ -1,5 +1,7 @@
 #include "server/ranges/log_truncation.h"
 
+#include <algorithm>
+
 #include "server/ranges/dispensable_copy.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
@@ -41,18 +43,20 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
   }
 }
 
-// The next start finds rows that end before the log begins, and so it still knows that the copy is damaged.
-void LogTruncation::shorten_damaged(const std::vector<RangeId>& pinning, const NodeState& node, Instant now) {
+// The next start finds rows that end before the log begins, and so it still knows that the copy is damaged. The
+// wait begins with the damage. If it began when the log is too large, the writes of those seconds could fill the disk.
+void LogTruncation::shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
+                                    const NodeState& node, Instant now) {
   const auto may_shorten = [&](RangeId range) {
     Replica* replica = ranges_.find(range);
     return replica != nullptr && replica->core().damaged() && !replica->applier().changes_tablet() &&
            replica->core().first_index() <= replica->applied() && is_dispensable(*replica, node);
   };
   std::erase_if(dispensable_since_, [&](const auto& entry) { return !may_shorten(entry.first); });
-  for (const RangeId range : pinning) {
+  for (const RangeId range : damaged) {
     if (!may_shorten(range)) continue;
     const Instant since = dispensable_since_.try_emplace(range, now).first->second;
-    if (now < since + kAwaitHealthReports) continue;
+    if (now < since + kAwaitHealthReports || std::ranges::count(pinning, range) == 0) continue;
     Replica& replica = *ranges_.find(range);
     replica.step(consensus::Compact{replica.applied()});
   }

@@ -31,7 +31,8 @@ class LogTruncation {
   void shorten_followed(const std::vector<RangeId>& pinning);
   // `pinning` names the ranges that keep the shared log too large. A damaged copy among them cannot flush. It drops its
   // applied entries once the range has been able to do without it for a while. Every tick has to call this.
-  void shorten_damaged(const std::vector<RangeId>& pinning, const NodeState& node, Instant now);
+  void shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning, const NodeState& node,
+                       Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
   // snapshot, so their unapplied entries are written again at its end. True: the log has new records.
   bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);

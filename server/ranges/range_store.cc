@@ -107,7 +107,7 @@ void RangeStore::tick(Instant now) {
   log_truncation_.tick(log.pinning_groups(budget));
   log_truncation_.shorten_followed(log.pinning_groups(room));
   const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
-  log_truncation_.shorten_damaged(pinning, node_, now);
+  log_truncation_.shorten_damaged(repairs_.damaged(), pinning, node_, now);
   if (log_truncation_.rewrite_stuck(pinning, now)) log.flush();
   if (!log.has_room()) log.flush();  // The log looks for room again.
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
@@ -40,6 +41,11 @@ void ReplicaRepairs::tick() {
   }
   for (const Replica* replica : ranges_.attended()) watch(*replica);
   if ((log_damaged || !manifests_.empty()) && all_whole()) remove_leftovers();
+}
+
+std::vector<RangeId> ReplicaRepairs::damaged() const {
+  const auto ranges = std::views::keys(asked_);
+  return {ranges.begin(), ranges.end()};
 }
 
 void ReplicaRepairs::forget(RangeId range) {

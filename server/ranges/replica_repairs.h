@@ -25,6 +25,8 @@ class ReplicaRepairs : DataPlanePart {
   // Notes that a snapshot was installed. True: it was asked for as a repair.
   bool mended(RangeId range) { return asked_.erase(range) > 0; }
 
+  std::vector<RangeId> damaged() const;  // The replicas that wait for such a snapshot.
+
   void forget(RangeId range);  // The range's replica is being destroyed.
 
   // Looks for manifests that were set aside as damaged. Call it once at the start, when the replicas exist and nothing

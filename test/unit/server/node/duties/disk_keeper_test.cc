@@ -411,7 +411,10 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   c.write_keys(10);
 
   REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
-  for (int round = 0; round < 30; ++round) c.write_keys(100);  // That is more than the disk holds.
+  for (int round = 0; round < 30; ++round) {  // That is more than the disk holds.
+    c.write_keys(100);
+    REQUIRE(c.node(2).data_plane().log().live_bytes() <= SmallDisks::kVolume / 2);
+  }
   c.harness().run_for(2 * kSecond);
   REQUIRE(c.has_given_up(2));
   CHECK(c.node(2).has_room());
