@@ -119,6 +119,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLiveUndoLevel, "a deleted keyspace can be restored while its clients keep running"},
     {kLargeFeedPagesLevel, "a feed publishes larger batches when it has a backlog"},
     {kFeedGapsLevel, "FLUSHDB, SWAPDB and `--replace` write a `gap` into a feed instead of being refused"},
+    {kListedChunksLevel,
+     "the [chunks](../internals/decisions/long-strings.md) of an interrupted large write are deleted, also those that "
+     "older builds left"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

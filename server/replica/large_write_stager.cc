@@ -11,6 +11,11 @@ constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command 
 constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
 }  // namespace
 
+void LargeWriteStager::begin() {
+  if (!CAIRN_PLANTED("chunks-are-not-listed")) scan_.begin();
+  sweep();
+}
+
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
@@ -24,11 +29,11 @@ void LargeWriteStager::serve() {
   for (const uint64_t id : std::exchange(chunks_done_, {})) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
   }
-  while (!chunking_.empty() && replica_.admission.has_memory() &&
+  if (has_work() && runner_.leads()) sweep();
+  while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memory() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
     if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
   }
-  if (!bulk_.empty() && runner_.leads()) sweep();
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
     if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admits_writes(replica_.self))) return;
@@ -50,14 +55,19 @@ WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
 
 // The next rows of one command's strings become an entry, with what the turn has gathered before.
 void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
+  CAIRN_ASSERT_MSG(loaded_, "the list of unfinished writes would be overwritten unread");
   storage::WriteBatch& batch = runner_.open_batch();
   const uint64_t chunk_bytes = replica_.options.chunk_bytes;
+  const bool lists = replica_.host.level() >= kListedChunksLevel && !CAIRN_PLANTED("chunks-are-not-listed");
+  const size_t listed_before = open_chunks_.size();
   uint64_t bytes = 0;
   auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
   while (text != waiting.state.chunked.end() && bytes < kChunksPerEntry * chunk_bytes) {
+    if (lists) open_chunks_.insert(text->rows_prefix());
     bytes += text->put_chunk(batch, chunk_bytes);
     if (text->complete()) ++text;
   }
+  if (open_chunks_.size() != listed_before) write_list(batch);
   chunks_pending_ += bytes;
   replica_.metrics.chunk_bytes.add_owned(bytes);
   const bool last = text == waiting.state.chunked.end();
@@ -87,10 +97,20 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));
 }
 
+void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {
+  size_t kept = 0;
+  for (const LongString& text : waiting.state.chunked) kept += text.used ? open_chunks_.erase(text.rows_prefix()) : 0;
+  if (kept != 0 && !CAIRN_PLANTED("used-chunks-stay-listed")) write_list(runner_.open_batch());
+}
+
 void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
+  const size_t abandoned_before = abandoned_.size();
   for (const LongString& text : waiting.state.chunked) {
-    if (text.proposed != 0 && !text.used && runner_.leads()) runner_.open_batch().remove_prefix(text.rows_prefix());
+    const bool was_listed = open_chunks_.erase(text.rows_prefix()) != 0;
+    CAIRN_ASSERT_MSG(!was_listed || !text.used, "the next leader would delete chunks that a row refers to");
+    if (text.proposed != 0 && !text.used) abandoned_.insert(text.rows_prefix());
   }
+  if (abandoned_.size() != abandoned_before && runner_.leads()) sweep();
   queues_.set_chunked_bytes(waiting, 0);
   waiting.state.chunked.clear();
   waiting.state.owners.clear();
@@ -108,8 +128,14 @@ void LargeWriteStager::sweep() {
   if (load()) remove(std::exchange(abandoned_, {}));
 }
 
+void LargeWriteStager::reclaim() {
+  sweep();
+  scan_.go_on();
+}
+
 Prefixes LargeWriteStager::listed() const {
   Prefixes all = abandoned_;
+  all.insert(open_chunks_.begin(), open_chunks_.end());
   for (const auto& [command, prefixes] : open_) all.insert(prefixes.begin(), prefixes.end());
   return all;
 }
@@ -147,8 +173,10 @@ bool LargeWriteStager::load() {
     loading_ = false;
     replica_.touch();
     if (result) return read_list(result->rows[0].value_or(""));
-    for (const uint64_t id : std::exchange(bulk_, {})) {
-      if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
+    for (LazyQueue<uint64_t>* line : {&chunking_, &bulk_}) {
+      for (const uint64_t id : std::exchange(*line, {})) {
+        if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
+      }
     }
   }));
   return false;

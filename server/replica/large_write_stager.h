@@ -5,25 +5,29 @@
 
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/evaluation/detached_command.h"
+#include "server/replica/orphaned_chunk_scan.h"
 #include "server/replica/waiting/command_queues.h"
 
 namespace cairn::server {
 
 class CommandRunner;
 
-// Invariant: one row lists the prefixes of all unfinished bulk rows, from the entry of their first piece on. So the
-// next leader can delete what a command has left behind.
+// Invariant: one row lists the prefixes of all unfinished chunks and bulk rows, from the entry of their first piece to
+// the entry that refers to them. So the next leader can delete what a command has left behind, and nothing else.
 // Thread safety: on the range loop.
 class LargeWriteStager {
  public:
   LargeWriteStager(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, const Lifetime& life)
       : replica_(replica), runner_(runner), queues_(queues), life_(life) {}
 
+  void begin();  // See OrphanedChunkScan::begin().
   // Queues the long strings of the last evaluation. The command holds its keys and waits until they are applied.
   void add_chunks(WaitingCommand& waiting);
   // Queues the next part of a long command's large result for the log. The command makes another when this one is
   // applied.
   void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
+  // Takes the chunks that the command's last evaluation has referred to off the list, in the batch of its effects.
+  void keep_used_chunks(const WaitingCommand& waiting);
   void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
   // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `last` log
   // entry.
@@ -34,12 +38,13 @@ class LargeWriteStager {
 
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
   bool load();
-  void sweep();  // Deletes the partial results of commands that were given up, here or by an earlier leader.
+  void sweep();    // Deletes the partial results of commands that were given up, here or by an earlier leader.
+  void reclaim();  // Sweeps, and goes on with the scan for chunks that are in no list.
   Prefixes listed() const;
   void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list anew.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
-  bool swept() const { return loaded_ && abandoned_.empty(); }
+  bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }
 
  private:
   WaitingCommand* first_of(LazyQueue<uint64_t>& line);
@@ -57,7 +62,9 @@ class LargeWriteStager {
   std::vector<uint64_t> chunks_done_;  // The ids of the commands whose chunks are all applied.
   uint64_t chunks_pending_ = 0;        // The bytes of chunks that are proposed and not applied.
   std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
-  Prefixes abandoned_;                 // The prefixes of the bulk rows that sweep() will delete.
+  Prefixes open_chunks_;  // The prefix of each long string whose first chunk is proposed, and that no row refers to.
+  Prefixes abandoned_;    // The prefixes of the rows that sweep() will delete.
+  OrphanedChunkScan scan_{replica_, runner_, life_};
   bool loading_ = false, loaded_ = false;
 };
 

@@ -112,8 +112,6 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
     parts_applied_ = part_place_ = 0;
     return skip(applied.error());
   }
-  OpenChunks& chunks = replica_.open_chunks;
-  if (part.size() >= replica_.options.chunk_bytes || !chunks.prefixes().empty()) chunks.applied(part);
   replica_.intents.applied(part);
   if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
@@ -210,7 +208,6 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   apply_later();
   if (!ok) return;
   parts_applied_ = part_place_ = 0;
-  replica_.open_chunks.clear();
   replica_.intents.forget();
   skipped_ = false;
   follow_state();
@@ -228,7 +225,6 @@ void LogApplier::end_reshape() {
   follow_state();
   if (replica_.shape.generation != generation) {
     reshape_at_ = 0;
-    replica_.open_chunks.clear();
     replica_.due_keys.clear();
     if (leadership_) leadership_->give_up_pending();
   }

@@ -35,8 +35,7 @@ void CommandRunner::begin_turn() {
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
-    for (const auto& [version, prefix] : replica_.open_chunks.prefixes())
-      evaluator_.pending().open_batch().remove_prefix(prefix);
+    staged_rows_.begin();
     (void)replica_.tablet.has_due(batches_.turn_ms());  // from now on no compaction drops an expired key unannounced
     // The leader before may have committed writes without telling the caches.
     if (replica_.range.value != 0)
@@ -245,6 +244,7 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
   if (evaluator_.take_index_work()) replica_.host.maintain_indexes(replica_.range, false);
   if (result.effect_bytes > 0)
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
+  if (waiting != nullptr && !waiting->state.chunked.empty()) staged_rows_.keep_used_chunks(*waiting);
   return result;
 }
 
@@ -384,7 +384,7 @@ void CommandRunner::count_keys(const CommandCall& call) {
 bool CommandRunner::expire_due(size_t keys_max) {
   if (!leads()) return false;
   begin_turn();
-  staged_rows_.sweep();
+  staged_rows_.reclaim();
   if (replica_.retention.import != 0 || participant_.write_holder() != 0) return false;
   std::vector<std::string>& due = replica_.due_keys;
   const bool more = due.empty() && replica_.tablet.take_due(batches_.turn_ms(), keys_max, due);

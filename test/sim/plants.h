@@ -39,6 +39,8 @@ inline std::vector<std::string_view> plants() {
           "watch-ignored",
           "multi-split-in-two",
           "follower-read-without-index",
+          "chunks-are-not-listed",
+          "used-chunks-stay-listed",
           "chunks-survive-clear",
           "chunks-share-a-version",
           "bulk-rows-share-a-version",

@@ -15,7 +15,6 @@
 #include "server/replica/evaluation/expiring_keys.h"
 #include "server/replica/evaluation/intents.h"
 #include "server/replica/evaluation/key_uses.h"
-#include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/replica_options.h"
 #include "server/replica/waiting/blocking_receipts.h"
 #include "server/replica/waiting/write_receipts.h"
@@ -62,7 +61,6 @@ struct ReplicaState {
   Retention retention = {};
   KeyUses uses = {};
   std::weak_ptr<ExpiringKeys> expiring_keys = {};  // The keyspace's evictor owns them, if it needs them.
-  OpenChunks open_chunks = {};
   Intents intents{shape.keyspace_id};
   // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.
   std::vector<std::string> due_keys = {};

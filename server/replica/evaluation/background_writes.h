@@ -56,7 +56,7 @@ class BackgroundWrites {
 
   // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. Rows are ordered by their
   // first write, which decides the order in which blocked clients are woken. But a row always follows the chunks of
-  // long strings that it may refer to (OpenChunks).
+  // long strings that it may refer to, as leaders below kListedChunksLevel expect.
   void take(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
 
  private:

@@ -3,10 +3,7 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <string>
-#include <string_view>
-#include <utility>
 
 #include "server/commands/rows/row_view.h"
 #include "storage/rows/write_batch.h"
@@ -32,23 +29,6 @@ struct NewOwner {
   std::string key_prefix;
   uint64_t version = 0;
   bool used = false;  // The last evaluation of the command has asked for this version.
-};
-
-// The chunk rows that no meta row or element row names yet. Every replica tracks them, and a new leader removes them,
-// because their command starts again. Pure.
-class OpenChunks {
- public:
-  void applied(std::string_view operations);
-  void clear() { prefixes_.clear(); }
-  // A version with the prefix of its key. Commands in the background may give one number to different keys.
-  using KeyVersion = std::pair<uint64_t, std::string>;
-  // For each such version, the prefix of its chunk rows.
-  const std::map<KeyVersion, std::string>& prefixes() const { return prefixes_; }
-
- private:
-  void applied_put(std::string_view row_key, std::string_view value);
-
-  std::map<KeyVersion, std::string> prefixes_;
 };
 
 }  // namespace cairn::server

@@ -5,8 +5,10 @@
 
 #include "server/commands/rows/row_format.h"
 #include "server/replica/evaluation/long_strings.h"
+#include "server/replica/orphaned_chunk_finder.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
+#include "sharding/slot.h"
 #include "storage/tablet.h"
 #include "test/support/node_harness.h"
 #include "test/support/replies.h"
@@ -48,6 +50,13 @@ struct Cluster {
   HarnessNode* leader() {
     const auto found = std::find_if(h.nodes.begin(), h.nodes.end(), [](auto& n) { return replica(n.second).leads(); });
     return found == h.nodes.end() ? nullptr : &found->second;
+  }
+  // Requires: the cluster has one node.
+  void restart() {
+    h.stop("one:7379");
+    h.start(small_chunks("one"));
+    REQUIRE(h.run_until([&] { return leader() != nullptr; }));
+    h.run_for(kSecond);
   }
   std::string ask(HarnessNode& n, const std::vector<std::string>& argv) {
     n.session->on_input(request(argv));
@@ -319,21 +328,72 @@ TEST_CASE("chunks of a field that a leader left behind are removed by the next o
   CHECK(c.ask(next, {"HGET", "h", "named"}) == bulk(text(400)));
 }
 
-TEST_CASE("open chunks stay known when another key names a string of the same version") {
-  const auto string_of = [](std::string_view key) {
-    LongString string{.key_prefix = {}, .bytes = text(40), .version = 7};
-    sharding::append_key_prefix(string.key_prefix, {}, 0, key);
-    return string;
+TEST_CASE("chunks that were flushed before a crash are removed after it") {
+  Cluster c({"one"});
+  CHECK(c.ask(*c.leader(), {"HSET", "h", "named", text(400)}) == ":1\r\n");
+  // The first restart also lets the scan for older chunks end, so only the list can tell of the later ones.
+  for (const std::vector<std::string>& write : std::vector<std::vector<std::string>>{
+           {"SET", "k", text(20'000)}, {"SET", "k", text(20'000)}, {"HSET", "h", "f", text(20'000)}}) {
+    HarnessNode& n = *c.leader();
+    n.session->on_input(request(write));
+    REQUIRE(c.h.run_until([&] { return n.node->data_plane().counters().replica.chunk_bytes.get() > 2000; }));
+    const LogIndex written = Cluster::replica(n).applied();
+    Cluster::replica(n).tablet().flush();
+    REQUIRE(c.h.run_until([&] { return Cluster::replica(n).tablet().flushed().index >= written; }));
+    REQUIRE(n.take().empty());
+    c.restart();
+    CHECK(c.chunk_rows(*c.leader()) == 25);
+  }
+  CHECK(c.ask(*c.leader(), {"HGET", "h", "named"}) == bulk(text(400)));
+}
+
+TEST_CASE("chunks that an older build has left are removed by one scan, and no others") {
+  Cluster c({"one"});
+  for (const char* key : {"long", "other"}) CHECK(c.ask(*c.leader(), {"SET", key, text(400)}) == kOk);
+  CHECK(c.ask(*c.leader(), {"SET", "short", "1"}) == kOk);
+  CHECK(c.ask(*c.leader(), {"HSET", "hash", "named", text(400), "small", "1"}) == ":2\r\n");
+  CHECK(c.ask(*c.leader(), {"RPUSH", "list", text(400), text(400)}) == ":2\r\n");
+  const size_t in_use = c.chunk_rows(*c.leader());
+  const auto leave_chunks = [&] {
+    const auto write = [&](RowView& rows) {
+      for (const std::string_view key : {"missing", "long", "short", "hash", "list"}) {
+        std::string prefix;
+        sharding::append_key_prefix(prefix, {}, sharding::key_slot(key), key);
+        MetaRow meta;
+        (void)decode_meta_row(rows.get(prefix + static_cast<char>(sharding::RowKind::kMeta)).value, meta);
+        const uint64_t existing_owner = key == "hash" ? meta.version : 0;
+        for (const uint64_t owner : {uint64_t{0}, existing_owner, rows.next_version(prefix)}) {
+          const std::string chunks = LongString{prefix, owner, {}, rows.next_version(prefix)}.rows_prefix();
+          for (const char number : {'\0', '\1', '\2'}) rows.put(chunks + std::string(3, '\0') + number, text(16));
+        }
+      }
+    };
+    Cluster::replica(*c.leader()).write(write, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
+    c.h.run_for(kSecond);
   };
-  LongString unfinished = string_of("unfinished"), named = string_of("named");
-  storage::WriteBatch batch;
-  unfinished.put_chunk(batch, 16);
-  while (!named.complete()) named.put_chunk(batch, 16);
-  std::string meta;
-  append_chunked_meta(meta, 0, named.version, named.bytes.size(), 16);
-  batch.put(named.key_prefix + static_cast<char>(sharding::RowKind::kMeta), meta);
-  OpenChunks open;
-  open.applied(batch.bytes());
-  REQUIRE(open.prefixes().size() == 1);
-  CHECK(open.prefixes().begin()->second == unfinished.rows_prefix());
+  leave_chunks();
+  REQUIRE(c.chunk_rows(*c.leader()) == in_use + 45);
+  c.restart();
+  CHECK(c.chunk_rows(*c.leader()) == in_use);
+  CHECK(c.ask(*c.leader(), {"MGET", "long", "short"}) == "*2\r\n" + bulk(text(400)) + bulk("1"));
+  CHECK(c.ask(*c.leader(), {"HGET", "hash", "named"}) == bulk(text(400)));
+
+  leave_chunks();  // No build does this at the present level. It shows that a restart costs no second scan.
+  c.restart();
+  CHECK(c.chunk_rows(*c.leader()) == in_use + 45);
+}
+
+TEST_CASE("the scan spares the chunks of running commands, and of keys in an unknown format") {
+  const auto found = [](uint64_t version, std::string_view meta) {
+    LongString string{.key_prefix = {}, .version = version};
+    sharding::append_key_prefix(string.key_prefix, {}, 0, "key");
+    OrphanedChunkFinder finder(7);
+    finder.add_row(string.rows_prefix() + std::string(4, '\0'), "chunk");
+    if (!meta.empty()) finder.add_row(string.key_prefix + static_cast<char>(sharding::RowKind::kMeta), meta);
+    finder.end_of_rows();
+    return finder.take_prefixes() == std::vector{string.rows_prefix()};
+  };
+  CHECK(found(7, ""));
+  CHECK_FALSE(found(8, ""));
+  CHECK_FALSE(found(7, "a later type"));
 }

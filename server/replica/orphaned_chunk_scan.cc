@@ -1,0 +1,79 @@
+#include "server/replica/orphaned_chunk_scan.h"
+
+#include <fmt/format.h>
+
+#include "base/assert.h"
+#include "server/replica/command_runner.h"
+#include "server/replica/evaluation/data_entry.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr std::string_view kScannedFromRow = "\xff\xff\xff\xff\x02scanned";
+constexpr std::string_view kAfterAllKeys = "\xff\xff\xff\xff";
+constexpr Duration kPauseBetweenScanPages = 20 * kMillisecond;  // All ranges of a node share this pace.
+}  // namespace
+
+void OrphanedChunkScan::begin() {
+  const uint64_t last_version = replica_.tablet.applied().version_counter;
+  if (has_given_versions(last_version) && !replica_.convergent()) finder_.emplace(last_version);
+}
+
+// Below the level, a later leader could leave further chunks behind the scan.
+bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level() >= kListedChunksLevel; }
+
+void OrphanedChunkScan::go_on() {
+  if (!has_work() || reading_) return;
+  if (end_.empty()) return read_scanned_from();
+  // An entry that is applied in parts may have written its chunks, but not yet the row that refers to them.
+  if (replica_.loop.now() >= replica_.metrics.next_scan_page_at && replica_.self.applier().may_follow()) read_page();
+}
+
+void OrphanedChunkScan::read_scanned_from() {
+  const storage::Lookup row = replica_.tablet.get(kScannedFromRow);
+  if (row.state == storage::Lookup::State::kFound) return set_scanned_from(row.value);
+  if (row.state != storage::Lookup::State::kNeedsDisk) return set_scanned_from(std::nullopt);
+  reading_ = true;
+  replica_.tablet.fetch({{std::string(kScannedFromRow)}, {}, nullptr},
+                        life_.guard([this](const Result<storage::FetchResult>& result) {
+                          reading_ = false;
+                          if (result) set_scanned_from(result->rows.front());
+                        }));
+}
+
+void OrphanedChunkScan::set_scanned_from(std::optional<std::string_view> key) {
+  if (key && *key <= replica_.shape.start_key) return finder_.reset();
+  end_ = key.value_or(kAfterAllKeys);
+}
+
+// A page that cannot be read or used now is read again later.
+void OrphanedChunkScan::read_page() {
+  reading_ = true;
+  replica_.metrics.next_scan_page_at = replica_.loop.now() + kPauseBetweenScanPages;
+  const storage::RowPage page = OrphanedChunkFinder::page(position_, end_);
+  replica_.tablet.fetch({{}, {page}, nullptr}, life_.guard([this, page](const Result<storage::FetchResult>& result) {
+    reading_ = false;
+    if (result && runner_.leads()) take_page(page, *result);
+  }));
+}
+
+void OrphanedChunkScan::take_page(const storage::RowPage& page, const storage::FetchResult& result) {
+  CAIRN_ASSERT(finder_ && page.start_after == position_);
+  const auto& rows = result.prefixes.front();
+  for (const auto& [key, value] : rows) finder_->add_row(key, value);
+  if (!rows.empty()) position_ = rows.back().first;
+  if (rows.empty()) finder_->end_of_rows();
+  for (const std::string& prefix : finder_->take_prefixes()) {
+    runner_.open_batch().remove_prefix(prefix);
+    ++deleted_values_;
+  }
+  if (!rows.empty()) return;
+  finder_.reset();
+  // A full disk takes the deletions, but not this row. The next leader scans the range again then.
+  if (runner_.can_store()) runner_.open_batch().put(kScannedFromRow, replica_.shape.start_key);
+  if (deleted_values_ != 0)
+    replica_.loop.note(LogLevel::kInfo, replica_.range,
+                       fmt::format("deleted the chunks of {} interrupted writes of large values", deleted_values_));
+}
+
+}  // namespace cairn::server
