@@ -16,6 +16,12 @@ struct MoveLimits {
   uint32_t per_node = 2;           // The leader of group 0 plans by its own value, for each keyspace.
 };
 
+// How cautious the node is about its links and its clock.
+struct FailureSettings {
+  Duration probation_time = 5 * kSecond;  // The first probation after a slow or broken link. Each relapse doubles it.
+  bool lease_reads = true;                // False: a leader confirms every read with a quorum, and relies on no clock.
+};
+
 struct NodeSettings {
   // The node that creates the cluster uses these four once.
   bool whole = false;               // `default` is one range: any command on any keys
@@ -38,7 +44,7 @@ struct NodeSettings {
   uint64_t snapshot_bytes_per_second = 256u << 20;  // that this node sends; 0: no limit
 
   Duration wait_for_leader = 5 * kSecond;  // for a command that was certainly not applied
-  Duration probation_time = 5 * kSecond;   // The first probation after a slow or broken link. Each relapse doubles it.
+  FailureSettings failures;
   Duration upgrade_delay = 600 * kSecond;  // all nodes run a newer build for so long; then the level rises
   RedirectMode redirect = RedirectMode::kAuto;
   std::string requirepass;

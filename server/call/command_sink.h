@@ -147,6 +147,7 @@ class CommandSink {
   virtual bool reserve_room(uint64_t /*session*/, size_t /*bytes*/) { return true; }
   virtual void release_room(uint64_t /*session*/) {}
 
+  virtual void check_for_clock_jump() {}  // See Loop::check_for_clock_jump().
   virtual Instant now() const = 0;
   virtual uint64_t wall_us() const = 0;
   // INFO's fields that the session does not know itself, in order, by section ("server", "memory", ...).

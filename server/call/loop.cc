@@ -1,6 +1,7 @@
 #include "server/call/loop.h"
 
 #include <deque>
+#include <tuple>
 #include <utility>
 
 #include "server/call/trace/trace_recorder.h"
@@ -22,6 +23,14 @@ Loop::~Loop() { stop(); }
 
 void Loop::note(LogLevel level, RangeId range, std::string_view text) const {
   note(level, "range " + std::to_string(range.value) + ": " + std::string(text));
+}
+
+// The thread may lose its CPU between the two readings, which looks like a jump. So it reads both clocks again then.
+void Loop::check_for_clock_jump() const {
+  const auto read_clocks = [&clock = *env_.clock] { return std::pair(clock.wall_ms(), clock.now()); };
+  auto [wall_ms, now] = read_clocks();
+  if (jumps_.differs(wall_ms, now)) std::tie(wall_ms, now) = read_clocks();
+  jumps_.record(wall_ms, now);
 }
 
 void Loop::run_later(Task task) const { env_.loop->post(unless_stopped(std::move(task))); }

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/clock.h"
+#include "base/clock_jump_detector.h"
 #include "base/coroutines.h"
 #include "base/executor.h"
 #include "base/random.h"
@@ -54,6 +55,10 @@ class Loop {
   // Returns how long the loop's thread has had a processor. It may cost a system call.
   Duration processor_time() const { return env_.processor_time != nullptr ? env_.processor_time() : now(); }
   bool time_is_confirmed() const { return time_.confirmed(); }
+  // Call this after input from a client or a peer has arrived, and before a lease is used for it. A pause of the
+  // machine that begins later does no harm, because the input was sent before it.
+  void check_for_clock_jump() const;
+  Instant leases_void_until(Duration length) const { return jumps_.leases_void_until(length); }
   const Clock& own_clock() const { return *env_.clock; }
   uint64_t random() const { return env_.random->next(); }
   void note(LogLevel level, std::string_view text) const { env_.log(level, text); }
@@ -91,6 +96,7 @@ class Loop {
 
   const LoopEnvironment& env_;
   const ClusterWallClock& time_;
+  mutable ClockJumpDetector jumps_;
   const std::unique_ptr<TraceRecorder> traces_;
   const std::unique_ptr<ScriptThreadQueue> script_threads_;
   const std::shared_ptr<bool> running_ = std::make_shared<bool>(true);

@@ -173,7 +173,7 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   replica_.metrics.evaluations.add_owned();
   const Validated* validated = find_validated(waiting);
   if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
-      replica_.free_reads < kFreeReadsMax && replica_.core().may_serve(replica_.loop.now()))
+      replica_.free_reads < kFreeReadsMax && replica_.may_read_by_lease(replica_.loop.now()))
     return read_freely(waiting);
   step(waiting);
 }

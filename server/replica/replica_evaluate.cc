@@ -203,7 +203,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
   const Evaluation result = evaluator_.read(call, reply, batches_.turn_ms());
   // As in ProposalBatcher::settle_read(): the clock is asked after the rows.
   if (result.outcome == Evaluation::Outcome::kReplied && result.seen_batch <= batches_.done() &&
-      replica_.core().may_serve(replica_.loop.now())) {
+      replica_.may_read_by_lease(replica_.loop.now())) {
     replica_.metrics.evaluations.add_owned();
     replica_.metrics.reads_by_lease.add_owned();
     replica_.metrics.lookups.add(result.lookups);

@@ -55,6 +55,7 @@ void Session::on_input(std::string_view bytes) {
 void Session::input_filled(size_t bytes) {
   input_.filled(bytes);
   if (client_.closing) return input_.clear();
+  sink_.check_for_clock_jump();
   accounts_.input_came();
   accounts_.begin_turn();
   process();

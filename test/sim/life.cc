@@ -117,7 +117,7 @@ class Life {
       o.replica.work_here_max = r.between(1, 250);
       o.replica.bulk_piece_bytes = r.between(200, 2000);
     }
-    if (r.chance(0.4)) o.replica.guessing_runs = 0;  // Scripts across ranges wait from their first miss.
+    if (r.chance(0.4)) o.replica.guessing_runs = 0;           // Scripts across ranges wait from their first miss.
     const bool chunks = aim.choose("chunks", r.chance(0.4));  // nearly every value is a long one
     if (chunks) {
       o.replica.whole_bytes_max = r.between(0, 6);
@@ -138,6 +138,7 @@ class Life {
       // In most lives the links rest soon after their use, and in some even while they are used.
       if (r.chance(0.8)) o.link.awake_for = r.below(4) * 100 * kMillisecond;
     }
+    o.failures.lease_reads = aim.choose("lease-reads", world_.generator("reads").chance(0.75));
     mixed_promises_ = aim.choose("mixed-promises", r.chance(0.3));
     choice_ = ProtocolChoice::draw(options_.mode, nodes, r, aim);
     if (choice_) {

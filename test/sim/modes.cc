@@ -31,7 +31,8 @@ std::vector<Aim::Dimension> dimensions_of_crossing() {
 
 std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
   std::vector<Aim::Dimension> all{dimensions::kNodes, dimensions::kOperator};
-  for (const char* name : {"frequent-faults", "tiny-segments", "long-commands", "bulk", "cold-rows", "mixed-promises", "chunks"})
+  for (const char* name : {"frequent-faults", "tiny-segments", "long-commands", "bulk", "cold-rows", "mixed-promises",
+                           "chunks", "lease-reads"})
     all.push_back(yes_or_no(name));
   if (is_one_of(mode, {"durability", "series", "transactions", "one-slot", "indexes", "cuts", "feed"})) {
     all.push_back(dimensions::kLeaderProtocol);

@@ -52,8 +52,8 @@ const std::vector<std::string>& fault_kinds() {
                                                   "42 read error",
                                                   "43 short read",
                                                   "44 damaged manifest",
-"45 host pause",
-"46 hidden host pause"};
+                                                  "45 host pause",
+                                                  "46 hidden host pause"};
   return kKinds;
 }
 
@@ -161,11 +161,12 @@ void Nemesis::vote_left(SimMachine& machine) {
   });
 }
 
-// The host pauses the virtual machine of a leader, which stops its monotonic clock. A `hidden` pause stops the wall clock
-// too. The machine hears of its peers a little later than of its clients, as a kernel may report sockets in any order.
+// The host pauses the virtual machine of a leader, which stops its monotonic clock. A `hidden` pause stops the wall
+// clock too, which only a node with cluster.lease_reads: false has to survive. The machine hears of its peers a little
+// later than of its clients, as a kernel may report sockets in any order.
 bool Nemesis::pause_by_host(bool hidden) {
   SimMachine* paused = leader_machine();
-  if (paused == nullptr || paused->paused()) return false;
+  if (paused == nullptr || paused->paused() || (hidden && paused->options().failures.lease_reads)) return false;
   const Duration time = random_.between(300, 2500) * kMillisecond;
   paused->pause(time);
   paused->clock().stop_for(time);

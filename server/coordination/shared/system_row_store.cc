@@ -92,13 +92,18 @@ void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
   });
 }
 
+// A lease that was requested before a jump of the clock may have ended during a pause of this machine.
+Instant SystemRowStore::lease_end() const {
+  return lease_end_ > loop_.leases_void_until(kSharedLease) ? lease_end_ : 0;
+}
+
 // It asks again before the lease is over, so a busy node never waits.
 ClusterWideValues::Currency SystemRowStore::currency() {
-  const Instant now = loop_.now();
-  if (failed_) return now < lease_end_ ? Currency::kCurrent : Currency::kUnknown;
+  const Instant now = loop_.now(), end = lease_end();
+  if (failed_) return now < end ? Currency::kCurrent : Currency::kUnknown;
   // A leader of the system range may answer itself at once, which would replace the values under the caller.
-  if (now + kSharedLease / 2 >= lease_end_ && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
-  return now < lease_end_ ? Currency::kCurrent : Currency::kAsking;
+  if (now + kSharedLease / 2 >= end && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
+  return now < end ? Currency::kCurrent : Currency::kAsking;
 }
 
 void SystemRowStore::renew_lease() {

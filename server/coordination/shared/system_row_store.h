@@ -28,7 +28,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void learn_keyspaces(ReplyDone done) override;
   void fill_vacancy(uint32_t number, ReplyDone done) override;
 
-  bool has_lease() const { return loop_.now() < lease_end_; }
+  bool has_lease() const { return loop_.now() < lease_end(); }
   ImportFenceUpdater& import_watch() { return import_watch_; }
   void follow_directory();
   // This hook runs at the end of follow_directory(), if the directory is fully loaded.
@@ -46,6 +46,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up(std::function<void(LogIndex)> done);
+  Instant lease_end() const;
   void renew_lease();
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
   void ask_for_learners();

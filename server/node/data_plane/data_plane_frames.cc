@@ -21,6 +21,7 @@ bool is_about_commands(std::string_view frame) {
 
 void DataPlane::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
   if (loop_.stopped() || !storage().has_log() || node_.given_up(from.node)) return;
+  loop_.check_for_clock_jump();
   if (is_about_commands(frame.view())) routing_.relay().came_directly(from.node);
   take_frame(from, std::move(frame));
 }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/plant.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/wire/replica_report.h"
@@ -160,6 +161,12 @@ void ReplicaDriver::forget(Replica& replica) {
 }
 
 // ---- what replicas ask for ----
+
+Instant ReplicaDriver::leases_void_until(bool for_reads) const {
+  if (for_reads && !node_.options.failures.lease_reads && !CAIRN_PLANTED("lease-reads-setting-ignored"))
+    return kNever - 1;
+  return CAIRN_PLANTED("lease-survives-clock-jump") ? 0 : loop_.leases_void_until(node_.options.link.promise);
+}
 
 ReplicaAdmission& ReplicaDriver::admission() { return admission_; }
 

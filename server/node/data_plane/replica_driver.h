@@ -41,6 +41,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   const Loop& loop() const override { return loop_; }
   uint32_t level() const override { return node_.level(); }
   Duration wait_for_leader() const override { return node_.options.wait_for_leader; }
+  Instant leases_void_until(bool for_reads) const override;
   storage::SharedLog& log() override { return store_.storage().log(); }
   const consensus::LivenessView& liveness() const override { return node_; }
   void touch(Replica& replica) override;

@@ -43,7 +43,7 @@ void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
   // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
   if (!has_peers(state_)) state_.network = {};
-  state_.network.update(now, link_views(), state_.options.probation_time);
+  state_.network.update(now, link_views(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
     state_.network.follow_briefing(now, state_.identity.node, state_.network.briefed() || all_peers_have_told(state_));
   follow_nodes(now);

@@ -93,7 +93,7 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
         std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
   // The value was taken above; now the clock is asked. In this order the check is the linearization point.
   replica_.served_at = replica_.loop.now();
-  const bool leased = replica_.core().may_serve(replica_.served_at);
+  const bool leased = replica_.may_read_by_lease(replica_.served_at);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
   if (!notices.empty()) send_counts(call, notices);

@@ -1,6 +1,7 @@
 // The state that the parts of one replica share. It outlives every leadership of the replica.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <string>
 #include <vector>
@@ -28,6 +29,9 @@ namespace cairn::server {
 struct ReplicaState {
   const consensus::ReplicatedLog& core() const { return log.core(); }
   bool convergent() const { return consensus::is_convergent(shape.keyspace_id); }
+  // Whether no other leader can exist at `now`, and whether a read may rely on that without asking a quorum.
+  bool has_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(false))); }
+  bool may_read_by_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(true))); }
   void touch() const { host.touch(self); }
   // These functions note a step of the call, if it is traced.
   void trace(const ReplyTarget& target, const consensus::ProtocolEvent& event) const {

@@ -185,7 +185,7 @@ void ReplyGate::open() {
   for (Batch& batch : short_) look_at(batch);
   while (!short_.empty() && short_.front().replies.empty()) short_.pop_front();
   // Without a lease another leader may exist already, and all these writes would be lost.
-  if (replica_.core().may_serve(replica_.loop.now())) {
+  if (replica_.has_lease(replica_.loop.now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
   for (Reply& reply : leaving) leave(reply);

@@ -36,6 +36,7 @@ FEATURES = {
     "across-ranges": Section(any_keys.across_ranges, rounds=7),
     "forwarded": Section(any_keys.forwarded, rounds=3, seconds=1, before=None),
     "pipeline-pairs": Section(any_keys.pipeline_pairs, rounds=9, keys=2000),
+    "quorum-reads": Section(three_nodes.quorum_reads, rounds=5, seconds=0.5),
     "indexes": Section(indexes.indexes, rounds=3, seconds=1, keys=200_000),
     "json-indexes": Section(indexes.json_indexes, rounds=3, seconds=1, keys=20_000),
     "vectors": Section(indexes.vectors, rounds=5, keys=100_000),

@@ -57,7 +57,7 @@ server::NodeOptions Cluster::draw_options() {
   options.log.segment_bytes = 256 << 10;
   options.store.memtable_bytes = 1 << 20;
   if (shape_.follows_clients()) options.follow_clients_time = kFollowTime;
-  if (shape_.long_probation) options.probation_time = 30 * kSecond;
+  if (shape_.long_probation) options.failures.probation_time = 30 * kSecond;
   if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.setup.below(2));
   return options;
 }

@@ -1,10 +1,11 @@
 """Three nodes alone, beside etcd, and what forwarding costs."""
 import dataclasses
+import functools
 import time
 
 from .. import loads
 from ..clients import CLIENTS, R
-from ..results import BEFORE, CAIRN, ETCD, PACKAGE, REDIS_BENCHMARK, Cell, cell_name, knowing_leaders
+from ..results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_BENCHMARK, Cell, cell_name, knowing_leaders
 from ..run import Run
 from ..servers import DEFAULT_RANGES, FOLLOWING, EtcdTarget, RedisTarget, Servers, follower_of, target_of
 from ..turns import PATIENCE, Side, loaded
@@ -29,6 +30,16 @@ def cluster(run: Run) -> None:
     run.turns.seconds *= 2
     for load in (loads.SET, loads.GET):
         compare(run, lambda: targets, dataclasses.replace(load, pipelines=(16,)))
+
+
+def quorum_reads(run: Run) -> None:
+    """GET on three nodes with cluster.lease_reads: false, compared with the default"""
+    targets = {side: run.servers.cairn(3, {"cluster.lease_reads": leases})[0] for side, leases in (("quorum reads", "false"), ("lease reads", "true"))}
+    for target in targets.values():
+        loads.strings(target.port)
+    for clients, pipeline in ((1, 1), (CLIENTS, 1), (CLIENTS, 16)):
+        sides = [loaded(side, target, loads.GET, pipeline, CLIENT_LOAD, clients) for side, target in targets.items()]
+        run.cell(f"GET, {clients} clients, pipeline {pipeline}", functools.partial(run.turns.take, sides, clients * pipeline))
 
 
 def putting(name: str, target: RedisTarget | EtcdTarget, clients: int, length: float) -> Side:
