@@ -107,6 +107,7 @@ enum class StepWord : uint8_t {
   kCatalogVersion = 0,  // The version of the catalog of indexes that the coordinator knows.
   kScriptTime = 1,      // The last TIME that a script has seen, in microseconds.
   kFeedVersion = 2,     // The version of the keyspace's feed that the coordinator knows.
+  kFence = 3,           // The fence under which the coordinator has evaluated, from kLiveUndoLevel on.
 };
 uint64_t step_word(const TransactionStep& step, StepWord word);  // Returns 0 if the step does not have this word.
 

@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "server/commands/arguments.h"
 #include "server/commands/eviction.h"
+#include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
@@ -29,32 +30,16 @@ uint32_t number_of(const EvalContext& ctx) {
 }
 
 namespace {
-// The writes that may run in a keyspace that follows an import or a restore. All others are refused there.
-bool passes_fence(const CommandSpec& spec, Argv argv, uint32_t level) {
-  constexpr auto kPassing = std::to_array<std::string_view>({
-      "\001STEP", "\001FREE",                          // The coordinator of the convergent write has judged it.
-      "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
-      "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
-      "\001PROBE", "\001FEEDTAKE",                     // They change no key.
-  });
-  // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
-  if (spec.evaluate == &evaluate_flush_of_range)
-    return import_of_range_flush(argv) != 0 || level < kNumberedFlushesLevel;
-  if (spec.place == CommandPlace::kEverywhere) return level < kNumberedFlushesLevel;
-  // The origin of a transaction across ranges has judged its commands before it sends the steps.
-  return spec.step_kind != StepKind::kNone || std::ranges::count(kPassing, spec.name) != 0;
-}
-
-// In a keyspace that follows an import. A read may delete what is due, to find it absent; that is taken back.
-EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
-  const bool carries = is_exec(spec) || (spec.flags & kRunsScripts) != 0;  // each of its commands is judged
-  if ((spec.flags & kWrite) != 0 && !carries) {
-    if (!passes_fence(spec, argv, ctx.rows.level)) return fail(ctx, kFollowsImport);
-    ctx.rows.importing = true;
-  }
+// Evaluates a command that a fence may concern. Behind a fence a read may delete what is due, to find it absent; that
+// is taken back.
+EvalStatus evaluate_at_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+  const FencedWriter writer = FencedWriter::of(spec, argv, ctx.rows.level);
+  if (const std::string_view refusal = fence_refusal(ctx.rows.import, writer); !refusal.empty())
+    return fail(ctx, refusal);
+  ctx.rows.importing = ctx.rows.import != 0 && writer.kind != FencedWriter::Kind::kReader;
   const size_t before = ctx.rows.written().count;
   const EvalStatus status = spec.evaluate(ctx, argv);
-  const bool undone = status == EvalStatus::kDone && !ctx.rows.importing && ctx.rows.written().count != before;
+  const bool undone = status == EvalStatus::kDone && bars_writes(ctx.rows) && ctx.rows.written().count != before;
   return undone ? EvalStatus::kRefused : status;
 }
 }  // namespace
@@ -70,7 +55,9 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
   if (rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
-  return rows.import == 0 ? spec.evaluate(ctx, argv) : evaluate_following(ctx, spec, argv);
+  // Without a fence, only the commands that can carry the number of an import have to be judged.
+  const bool meets_fence = rows.import != 0 || is_exec(spec) || spec.evaluate == &evaluate_flush_of_range;
+  return meets_fence ? evaluate_at_fence(ctx, spec, argv) : spec.evaluate(ctx, argv);
 }
 
 namespace {

@@ -1,7 +1,6 @@
 #include "server/commands/import.h"
 
 #include "base/checksum.h"
-#include "base/plant.h"
 #include "base/text.h"
 #include "server/commands/key_access.h"
 #include "server/commands/rows/row_class.h"
@@ -73,8 +72,6 @@ std::optional<ImportStep> ImportStep::decode(std::string_view command) {
 }
 
 Answered take_step(EvalContext& ctx, const ImportStep& step) {
-  if (step.import != ctx.rows.import && !CAIRN_PLANTED("restore-without-fence")) return fail(ctx, kOtherImport);
-  ctx.rows.importing = true;
   if (step.offset == 0) return std::nullopt;
   const std::string prefix = prefix_of_key(ctx.keyspace, step.key);
   const std::string row_key = sharding::token_row_key(prefix, {});  // no token is empty
@@ -98,10 +95,7 @@ uint64_t import_in_word(std::string_view word) {
 }
 
 EvalStatus evaluate_flush_of_range(EvalContext& ctx, Argv argv) {
-  const uint64_t import = import_of_range_flush(argv);
-  if (import == 0) return evaluate_flush(ctx, argv);
-  if (import != ctx.rows.import && !CAIRN_PLANTED("flush-without-epoch")) return fail(ctx, kOtherImport);
-  return evaluate_flushdb(ctx, argv.first(1));
+  return import_of_range_flush(argv) == 0 ? evaluate_flush(ctx, argv) : evaluate_flushdb(ctx, argv.first(1));
 }
 
 const CommandSpec kImportStepCommand = [] {

@@ -294,6 +294,10 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   const size_t size = command.effects().bytes().size();
   if (batches_.has_open() || batches_.awaits_commits(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
     return false;
+  if (!batches_.admits_effects(command.fence())) {
+    runner_.start_again_later(waiting);
+    return true;
+  }
   if (!validate_listing(waiting)) return true;
 
   runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again

@@ -68,6 +68,13 @@ Duration cut_time_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
+// The origin of a cut knows that the keyspace of this range has a fence.
+bool expects_fence(const TransactionStep& step) {
+  Decoder in(step.body);
+  (void)in.varint();
+  return !in.at_end() && in.varint() != 0;
+}
+
 bool say(RespWriter& reply, std::string_view text) {
   reply.raw(text);
   return true;
@@ -405,6 +412,9 @@ bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply,
   if (const Feed& feed = runner_.batches().feed().feed();
       feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
     return say(reply, kLocksLost);
+  // An older origin does not name its fence, so its writes for an import would look like those of a client.
+  if (replica_.host.level() >= kLiveUndoLevel && !runner_.batches().admits_effects(step_word(step, StepWord::kFence)))
+    return say(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
   const size_t start = reply.size();
@@ -494,6 +504,8 @@ std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& st
 // It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
 std::string TransactionParticipant::mark(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
+  // This node has not heard of the fence yet. It would acknowledge writes that the backup before a restore lacks.
+  if (expects_fence(step) && replica_.retention.import == 0) return std::string(kKeysTaken);
   if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);

@@ -103,6 +103,7 @@ inline std::vector<std::string_view> plants() {
           "cut-not-confirmed",
           "late-checkpoint",
           "restore-without-fence",
+          "fence-checked-only-at-start",
           "flush-after-the-cut",
           "flush-without-epoch",
           "users-without-lease",

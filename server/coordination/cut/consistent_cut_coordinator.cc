@@ -20,7 +20,8 @@ constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
 constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
 
 std::string refusal_text(RangeId range, std::string_view reply) {
-  const std::string_view what = reply == kKeysTaken   ? "is held by a transaction"
+  const std::string_view what = reply == kKeysTaken
+                                    ? "is held by a transaction, or its leader lags behind the system range"
                                 : reply == kLocksLost ? "could not hold its writes"
                                 : reply == kReshaped  ? "has split or merged"
                                                       : "has no leader";
@@ -84,10 +85,17 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   }
   Duration time_left() const { return plan_.deadline - std::min(plan_.deadline, loop_.now()) + plan_.hold; }
 
+  bool has_fence(RangeId range) const {
+    const Directory& directory = cuts_.node_.directory;
+    const sharding::RangeDescriptor* row = range != kSystemRange ? directory.find_range(range) : nullptr;
+    return row != nullptr && directory.level() >= kLiveUndoLevel && directory.import_of(row->keyspace_id) != 0;
+  }
+
   void send(const CommandSpec& spec, RangeId range, std::string_view token, Duration patience, ReplyDone done) {
     const std::string id = cut_step_id(cuts_.node_.identity.node, cut_.id);
     std::string hold;
     put_varint(hold, plan_.hold);
+    if (&spec == &kMarkStep && has_fence(range)) put_varint(hold, 1);
     const std::string_view argv[] = {spec.name, {}, id, token, hold};
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }

@@ -1,6 +1,7 @@
 #include "server/coordination/transactions/transaction_attempt.h"
 
 #include <algorithm>
+#include <array>
 #include <ranges>
 
 #include "base/assert.h"
@@ -323,11 +324,13 @@ std::vector<std::string> TransactionAttempt::step_words() {
   const indexing::Catalog* indexes = evaluation().facts().indexes.get();
   const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
   const std::string& feed = evaluation().facts().keyspace.feed;
-  std::vector<std::string> words;
-  if (indexes != nullptr || time_us != 0 || !feed.empty())
-    put_varint(words.emplace_back(), indexes != nullptr ? indexes->version : 0);
-  if (time_us != 0 || !feed.empty()) put_varint(words.emplace_back(), time_us);
-  if (!feed.empty()) put_varint(words.emplace_back(), Feed::decode(feed).version);
+  const uint64_t fence = evaluation().facts().level >= kLiveUndoLevel ? evaluation().facts().retention.import : 0;
+  const std::array<uint64_t, 4> values{indexes != nullptr ? indexes->version : 0, time_us, Feed::decode(feed).version,
+                                       fence};
+  size_t count = values.size();
+  while (count > 0 && values.at(count - 1) == 0) --count;
+  std::vector<std::string> words(count);
+  for (size_t i = 0; i < count; ++i) put_varint(words[i], values.at(i));
   return words;
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/fence.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
 
 namespace cairn::server {
@@ -103,6 +104,7 @@ void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange&
   const auto edit = [this, call, job, round](std::string_view own) -> std::optional<std::string> {
     const ConvergentRange& now = *ranges_.find(call->range);
     if (call->round != round || !may_edit(*call, now) || now.copy->actor() != job->context.actor) return std::nullopt;
+    if (!is_same_fence(job->context.import, host_.import_of(now.keyspace))) return std::nullopt;
     return take_run(call, own, std::move(job->result));
   };
   const auto stored = [this, call, round](std::string_view error) { on_stored(call, round, error); };

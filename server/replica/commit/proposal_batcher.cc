@@ -8,6 +8,7 @@
 #include "server/call/peers.h"
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
+#include "server/commands/fence.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {
@@ -218,6 +219,10 @@ void ProposalBatcher::propose_time() {
   evaluator_.pending().open_batch();
   if (!append(evaluator_.pending().take_batch())) refused_();
   replica_.log.carry_out();
+}
+
+bool ProposalBatcher::admits_effects(uint64_t evaluated_under) const {
+  return is_same_fence(evaluated_under, replica_.retention.import);
 }
 
 void ProposalBatcher::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {

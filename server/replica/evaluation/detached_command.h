@@ -107,6 +107,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
   bool take_index_work() { return index_updater_.take_left_work(); }
+  uint64_t fence() const { return facts_.retention.import; }  // The fence under which the command is evaluated.
   uint64_t last_version() const { return last_version_; }
   // The operations of the command's last log entry, preceded by room for the entry's header.
   storage::WriteBatch& effects() { return effects_; }

@@ -8,6 +8,7 @@
 #include "server/coordination/cut/key_pages.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
+#include "test/sim/backups/slow_writers.h"
 #include "test/sim/backups/worker.h"
 #include "test/sim/crossing/connection.h"
 
@@ -203,17 +204,22 @@ class BackupLife {
     return {"RESTORE", key, std::to_string(expire_ms), payload, "ABSTTL", "REPLACE"};
   }
 
+  // Null: the machine lacks the cut.
+  server::ConsistentCutCoordinator::Image open_image(SimMachine& machine, uint64_t cut, const server::CutPart& part) {
+    const auto image = answer_of<Result<server::ConsistentCutCoordinator::Image>>(
+        machine, [cut, part](server::DataPlane& data_plane, auto done) { data_plane.cuts().open(cut, part, done); });
+    return image && *image ? **image : nullptr;
+  }
+
   // False: the node lacks the cut.
   bool save_share(const server::Cut& cut, const BackupJob::Share& share) {
     for (const server::CutPart& part : cut.parts) {
       if (std::ranges::count(share.ranges, part.range.id) == 0) continue;
       SimMachine* machine = cluster_.machine_of(share.node);
       if (machine == nullptr) return false;
-      const auto image = answer_of<Result<server::ConsistentCutCoordinator::Image>>(
-          *machine,
-          [id = cut.id, part](server::DataPlane& data_plane, auto done) { data_plane.cuts().open(id, part, done); });
-      if (!image || !*image) return false;
-      saved_[part.range.id] = read_image(***image, part.range);
+      const auto image = open_image(*machine, cut.id, part);
+      if (!image) return false;
+      saved_[part.range.id] = read_image(*image, part.range);
     }
     return true;
   }
@@ -386,13 +392,28 @@ class BackupLife {
     cluster_.run_for(kDroppedAfter);
   }
 
+  // The target is emptied next, so each acknowledged write must be in the cut that is taken behind the fence.
+  void open_restore_beside_writers() {
+    SlowWriters writers(cluster_, kTargetNumber);
+    open_restore();
+    const server::Cut cut = take_cut(kTargetNumber);
+    std::set<std::string> lost = writers.finish();
+    ++report_.faults[lost.empty() ? "the fence refuses slow writes" : "a slow write comes before the fence"];
+    for (const server::CutPart& part : cut.parts) {
+      const auto image = open_image(*cluster_.machine_of(part.holders.front()), cut.id, part);
+      if (!image) throw Violation("the cut behind the fence cannot be read");
+      for (const Words& command : read_image(*image, part.range).commands) lost.erase(command[1]);
+    }
+    if (!lost.empty()) throw Violation("the write of " + *lost.begin() + " is acknowledged behind the fence");
+  }
+
   void begin_restore() {
     const bool replaces = setup().chance(0.5);
     if (replaces) write(kTargetNumber, {{"SET", "old", "1"}, {"SET", key_number(2), "old"}, {"SADD", "older", "m"}});
     change_book([replaces](BackupCatalog& catalog) {
       (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
     });
-    open_restore();
+    replaces && !convergent_ ? open_restore_beside_writers() : open_restore();
     if (replaces) empty_target();
     Connection client(cluster_, awake_machine());
     client.require({"SELECT", std::to_string(kTargetNumber)});

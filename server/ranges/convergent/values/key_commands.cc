@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "consensus/convergent/expiry.h"
+#include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
@@ -339,14 +340,13 @@ class KeyCommand {
 
 // A write of a restore travels as an EXEC of an ImportStep and one command.
 struct RestoredWrite {
-  uint64_t import = 0;
   const CommandSpec* spec = nullptr;
   std::vector<std::string_view> argv = {};
 
   static std::optional<RestoredWrite> of(const CommandSpec& carrier, Argv words) {
     const auto step = is_exec(carrier) && words.size() == 4 ? ImportStep::decode(words[2]) : std::nullopt;
     if (!step || step->offset != 0) return std::nullopt;
-    RestoredWrite write{step->import};
+    RestoredWrite write;
     if (read_words(words[3], write.argv) && write.argv.size() > 1) write.spec = find_command(write.argv[0]);
     return write.spec != nullptr && write.argv[1] == step->key ? std::optional(std::move(write)) : std::nullopt;
   }
@@ -407,16 +407,14 @@ static std::string next_row(const CommandSpec& spec, Argv argv, std::string_view
 
 std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
                        RespWriter& reply) {
+  if (const std::string_view refusal = fence_refusal(context.import, FencedWriter::of(spec, argv, context.level));
+      !refusal.empty()) {
+    reply.error(refusal);
+    return {};
+  }
   // A merge can leave more in a key than one command may, so a restore has no limit on the size.
-  if (const auto restored = RestoredWrite::of(spec, argv)) {
-    if (restored->import == context.import) return next_row(*restored->spec, restored->argv, row, context, reply);
-    reply.error(kOtherImport);
-    return {};
-  }
-  if (context.import != 0 && (spec.flags & kWrite) != 0) {
-    reply.error(kFollowsImport);
-    return {};
-  }
+  if (const auto restored = RestoredWrite::of(spec, argv))
+    return next_row(*restored->spec, restored->argv, row, context, reply);
   const size_t start = reply.size();
   std::string next = next_row(spec, argv, row, context, reply);
   if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;

@@ -1,0 +1,48 @@
+#include "server/commands/fence.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/plant.h"
+#include "server/commands/import.h"
+#include "server/commands/rows/level.h"
+
+namespace cairn::server {
+namespace {
+constexpr auto kExemptCommands = std::to_array<std::string_view>({
+    "\001STEP", "\001FREE",                          // The coordinator of the convergent write has judged it.
+    "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
+    "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
+    "\001PROBE", "\001FEEDTAKE",                     // They change no key.
+});
+}  // namespace
+
+FencedWriter FencedWriter::of(const CommandSpec& spec, Argv argv, uint32_t level) {
+  if (const auto step = is_exec(spec) && argv.size() >= 4 ? ImportStep::decode(argv[2]) : std::nullopt)
+    return {CAIRN_PLANTED("restore-without-fence") ? Kind::kExempt : Kind::kWriter, step->import};
+  if ((spec.flags & kWrite) == 0 || is_exec(spec) || (spec.flags & kRunsScripts) != 0) return {};
+  if (is_attempt(spec)) {  // Every attempt has the flag of a write, also that of XREAD BLOCK.
+    const CommandSpec* blocking = argv.size() > 2 ? find_command(argv[2]) : nullptr;
+    return {blocking != nullptr && (blocking->flags & kWrite) == 0 ? Kind::kReader : Kind::kWriter};
+  }
+  const bool flushes_range = spec.evaluate == &evaluate_flush_of_range;
+  if (const uint64_t import = flushes_range ? import_of_range_flush(argv) : 0; import != 0)
+    return {CAIRN_PLANTED("flush-without-epoch") ? Kind::kExempt : Kind::kWriter, import};
+  // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
+  if (flushes_range || spec.place == CommandPlace::kEverywhere)
+    return {level < kNumberedFlushesLevel ? Kind::kExempt : Kind::kWriter};
+  // The origin of a transaction across ranges has judged its commands before it sends the steps.
+  const bool is_exempt = spec.step_kind != StepKind::kNone || std::ranges::count(kExemptCommands, spec.name) != 0;
+  return {is_exempt ? Kind::kExempt : Kind::kWriter};
+}
+
+std::string_view fence_refusal(uint64_t fence, FencedWriter writer) {
+  if (writer.kind != FencedWriter::Kind::kWriter || writer.import == fence) return {};
+  return writer.import == 0 ? kFollowsImport : kOtherImport;
+}
+
+bool is_same_fence(uint64_t evaluated_under, uint64_t present) {
+  return evaluated_under == present || CAIRN_PLANTED("fence-checked-only-at-start");
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,38 @@
+// Decides who may write to a keyspace that follows an import or a restore
+// (docs/internals/decisions/imports.md#the-fence). A fence is a value of RowView::import: 0 lets only clients write,
+// and any other number only the import that has it. Pure.
+//
+// Invariant: effects enter a log only under the fence under which they were evaluated, and only if fence_refusal() has
+// admitted their command under that fence.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "server/commands/command.h"
+
+namespace cairn::server {
+
+// What a command is to a fence.
+struct FencedWriter {
+  enum class Kind : uint8_t {
+    // The command is no write. A script or a transaction of a client is none either, until it calls one.
+    kReader,
+    kExempt,  // The command changes no key, or carries effects whose command was judged elsewhere.
+    kWriter,
+  };
+  Kind kind = Kind::kReader;
+  uint64_t import = 0;  // The import or restore that has sent the write. 0: a client has.
+
+  // `level` is the format level of the cluster.
+  static FencedWriter of(const CommandSpec& spec, Argv argv, uint32_t level);
+};
+
+// Returns the error with which the fence refuses the command, or an empty text.
+std::string_view fence_refusal(uint64_t fence, FencedWriter writer);
+
+// Says whether effects that were evaluated earlier or on another node may enter the log now. If not, their command is
+// evaluated again, so that it meets the present fence.
+bool is_same_fence(uint64_t evaluated_under, uint64_t present);
+
+}  // namespace cairn::server
