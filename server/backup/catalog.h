@@ -22,7 +22,10 @@ struct Summary {
   std::string chunk_damage = {};     // Names a chunk of this backup that the store has noted as damaged, or is empty.
 
   std::string damage() const;  // Describes all that is known to be wrong with the backup, or returns an empty string.
-  RetainedBackup retained() const { return {id, wall_ms, damage().empty() && !notes.skipped_census, notes}; }
+  bool is_skipped() const { return is_skipped_by_latest(notes, keys.value_or(1)); }
+  RetainedBackup retained() const {
+    return {id, wall_ms, damage().empty() && !notes.skipped_census && !is_skipped(), notes};
+  }
 };
 
 // Returns the backups of a store, the newest first. It reads the manifests that the catalog lacks, or all manifests

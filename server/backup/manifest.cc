@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "base/fields.h"
 
@@ -96,16 +97,28 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
 Result<Manifest> Manifest::find(const Store& store, const std::string& id) {
   const Error none{ErrorCode::kNotFound,
                    fmt::format("the store {} has no backup {}", store.name(), id.empty() ? "yet" : id)};
-  std::string chosen = id;
   if (id.empty()) {
     CAIRN_TRY(const Listing all, store.objects().list("backups"));
-    for (const auto& [other, bytes] : all) {
-      if (is_backup_id(other) && is_older_backup(chosen, other)) chosen = other;
+    std::vector<std::string> ids;
+    std::ranges::copy_if(std::views::keys(all), std::back_inserter(ids), is_backup_id);
+    if (ids.empty()) return none;
+    std::ranges::sort(ids, is_older_backup);
+    for (const std::string& newest : std::views::reverse(ids)) {
+      Result<Manifest> found = find(store, newest);
+      if (!found || !is_skipped_by_latest(found->notes, found->census().keys())) return found;
     }
+    return Error{ErrorCode::kInvalidArgument, only_skipped_backups_text(ids.back())};
   }
-  Result<Manifest> found = is_backup_id(chosen) ? read(store, "backups/" + chosen) : none;
-  if (!found && found.error().code == ErrorCode::kCorruption) store.note_damage(chosen);
+  Result<Manifest> found = is_backup_id(id) ? read(store, "backups/" + id) : none;
+  if (!found && found.error().code == ErrorCode::kCorruption) store.note_damage(id);
   return !found && found.error().code == ErrorCode::kNotFound ? none : std::move(found);
+}
+
+std::string only_skipped_backups_text(std::string_view newest_id) {
+  return fmt::format(
+      "`latest` and --at skip safety backups and empty backups before a flush, and find no other one. To use such a "
+      "backup, give its id, such as {}",
+      newest_id);
 }
 
 // Only a reading tells whether an archived chunk was thawed.

@@ -23,13 +23,14 @@ struct Manifest {
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
   static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }
-  // Reads the manifest of the backup `id`, or of the newest backup if `id` is empty.
+  // Reads the manifest of the backup `id`, or of the latest one if `id` is empty (see is_skipped_by_latest()).
   static Result<Manifest> find(const Store& store, const std::string& id);
   // Fails unless the store lists every chunk of this backup with the right size. A missing chunk is noted in the store
   // as damaged.
   Result<void> check_present(const Store& store) const;
 };
 
+std::string only_skipped_backups_text(std::string_view newest_id);  // The error if `latest` finds nothing else.
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
 // Whether Cairn may have made an object of this name. Cairn leaves all other objects in a store's folders alone.

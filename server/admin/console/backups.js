@@ -20,7 +20,7 @@ async function order(method, path, query = {}, question = "") {
 function offerRestore(backup) {
   $("restore-form").hidden = false;
   $("restore-form").dataset.backup = backup.id;
-  $("restore-which").textContent = "From " + backup.id;
+  $("restore-which").textContent = "From " + backup.id + (backup.keys === null ? "" : `, with ${count(backup.keys, "key")} in all`);
   $("restore-keyspace").replaceChildren(new Option("everything", ""), ...backup.keyspaces.map((name) => new Option(name)));
   $("restore-replace").checked = false;
   $("restore-keyspace").focus();
@@ -104,7 +104,10 @@ $("restore-form").addEventListener("submit", (event) => {
   event.preventDefault();
   const { backup } = $("restore-form").dataset,
     chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
-    question = `Back up ${chosen.as || chosen.keyspace || "all keyspaces of the backup"}, and replace the keys with those of ${backup}?`;
+    shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the present ones too.",
+    strays = chosen.as || chosen.keyspace === "default" ? "" : " Keys written with the prefixes or the number of a deleted keyspace go too.",
+    names = chosen.as || chosen.keyspace || "all keyspaces of the backup",
+    question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${shared}${strays}`;
   $("restore-form").hidden = true;
   order("POST", `/${backup}/restore`, Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)), chosen.replace && question);
 });

@@ -186,6 +186,7 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
                     {"unreadable_keys", one.lacking.unreadable_names},
                     {"census", one.keys && !one.notes.skipped_census},
                     {"before", hold && !hold->before.empty() ? json(hold->before) : json(nullptr)},
+                    {"skipped_by_latest", one.is_skipped()},
                     {"kept_until_ms", hold ? json(hold->until_ms) : json(nullptr)},
                     {"damage", one.damage()}});
   }
@@ -195,7 +196,8 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
 void add_backup_routes(RouteTable& table, const AdminSources& sources) {
   const AdminSources& s = sources;
   const Parameter store{.name = "store", .help = "of backup.stores; without it: the first", .example = "main"};
-  const Parameter id{.name = "id", .help = "of the backup, or latest", .example = "20260131-020000-1"};
+  const Parameter id{
+      .name = "id", .help = "of the backup, or latest, which skips safety backups", .example = "20260131-020000-1"};
   const auto flag = [](std::string_view name, std::string_view help) {
     return Parameter{
         .name = name, .kind = ParameterKind::kChoice, .help = help, .example = "true", .choices = "true|false"};

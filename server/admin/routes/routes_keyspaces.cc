@@ -384,7 +384,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     const auto self = shared_from_this();
     s_.range_executor->run_after(kAnswerAfter, [self] { self->answer_early(); });
     s_.backups->flush_guard().await_backup({.what = "the deletion of " + record_.name,
-                                            .needs_backup = [self] { return self->needs_backup(); },
+                                            .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
                                             .is_wanted = [self] { return !self->is_given_up_; },
                                             .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
                                            [self](std::string_view reply) { self->go_on(reply); });

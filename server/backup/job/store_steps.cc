@@ -19,10 +19,12 @@ using Stage = BackupJob::Stage;
 std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
 std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
 
-CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census) {
+// `is_skipped`: `latest` does not choose that backup. Then it must neither put off the next scheduled one, nor hide
+// that this is overdue. In a store without other backups it still shows that the store is in use.
+CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census, bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
-  return [edit = std::move(edit), name = store.name(), good_ms, notes](BackupCatalog& catalog) {
-    catalog.stores[name].good_ms = good_ms;
+  return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
+    if (!is_skipped || catalog.stores[name].good_ms == 0) catalog.stores[name].good_ms = good_ms;
     catalog.notes[name] = notes;
     edit(catalog);
   };
@@ -169,7 +171,8 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
   const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
   const CatalogEdit end =
       end_of_job(backup_task, is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text});
-  const uint64_t counted_ms = manifest.notes.skipped_census ? 0 : manifest.cut.wall_ms;
+  const bool is_skipped = is_skipped_by_latest(manifest.notes, census.keys());
+  const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
   const auto note_upkeep = [end, name = store.name(), counted_ms,
                             cleared = gone.value_or(Cleared{1, false})](BackupCatalog& catalog) {
     BackupCatalog::Store& known = catalog.stores[name];
@@ -177,7 +180,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
     known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
     end(catalog);
   };
-  return with_newest(note_upkeep, store, manifest.cut.wall_ms, census);
+  return with_newest(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
 }
 
 }  // namespace
@@ -206,8 +209,9 @@ Result<CatalogEdit> delete_step(BackupTask& backup_task) {
   const std::string text = fmt::format(
       "backup {} is deleted{}", id,
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
-  const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, &Summary::wall_ms);
-  return with_newest(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking);
+  const auto rank = [](const Summary& one) { return std::pair(one.wall_ms != 0 && !one.is_skipped(), one.wall_ms); };
+  const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, rank);
+  return with_newest(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
 }
 
 Result<CatalogEdit> verify_step(BackupTask& backup_task) {

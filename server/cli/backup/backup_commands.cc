@@ -138,6 +138,13 @@ Result<void> delete_saved(const OperatorCall& call) {
   return run_backup_job(call, "DELETE", backup_path(call));
 }
 
+// A node of an earlier version does not say it, but names what has followed the backup.
+bool is_skipped(const json& backup) {
+  const json before = backup.value("before", json()), keys = backup.value("keys", json());
+  const RetentionNotes notes{.before = before.is_string() ? before.get<std::string>() : ""};
+  return backup.value("skipped_by_latest", is_skipped_by_latest(notes, keys.is_number() ? keys.get<uint64_t>() : 1));
+}
+
 // Returns the backup that the command line names, as the list has it.
 Result<json> chosen_backup(const OperatorCall& call) {
   const std::string id = call.input.text("backup", "latest");
@@ -148,29 +155,43 @@ Result<json> chosen_backup(const OperatorCall& call) {
   if (call.input.has("--at") && call.input.has("backup"))
     return Error{ErrorCode::kInvalidArgument, "give a backup or --at, not both"};
   CAIRN_TRY(const json all, call.client.get(call.with_query("/v1/backups", {"--store"})));
+  std::string skipped;
   for (const json& one : all) {
+    if (one.at("id") == id) return one;
     const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is damaged.
-    if (id != "latest" ? one.at("id") == id : !call.input.has("--at") || (at_ms != 0 && at_ms <= *until_ms)) return one;
+    if (id != "latest" || (call.input.has("--at") && (at_ms == 0 || at_ms > *until_ms))) continue;
+    if (!is_skipped(one)) return one;
+    if (skipped.empty()) skipped = one.at("id").get<std::string>();
   }
+  if (!skipped.empty()) return Error{ErrorCode::kNotFound, backup::only_skipped_backups_text(skipped)};
   if (all.empty() || !call.input.has("--at"))
     return Error{ErrorCode::kNotFound, "the store has no backup " + (all.empty() ? "yet" : id)};
   return Error{ErrorCode::kNotFound,
                "the store has no backup up to that time. The oldest is of " + moment_cell(all.back().at("at_ms"))};
 }
 
+// Names all that a restore with --replace is going to replace. `which` describes the backup.
+std::string replacement_text(const CliInput& input, const json& backup, const std::string& which) {
+  const std::string names = input.text("--as", input.text("--keyspace", value_cell(backup.at("keyspaces"))));
+  std::string text = fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, which);
+  if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
+  if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
+  if (!input.has("--as") && names != "default")
+    text += ". If a keyspace was deleted, keys that clients have since written with its prefixes or its number go too";
+  return text;
+}
+
 Result<void> restore_saved(const OperatorCall& call) {
-  if (!call.input.has("--at") && !call.input.has("--replace"))
+  const Result<json> chosen = chosen_backup(call);
+  // A job waits for a store that is away, and says best what is wrong with one. Its result names the backup.
+  if (!chosen && !call.input.has("--at") && !call.input.has("--replace"))
     return run_backup_job(call, "POST", backup_path(call) + "/restore");
-  CAIRN_TRY(const json backup, chosen_backup(call));
+  CAIRN_TRY(const json backup, chosen);
   const auto id = backup.at("id").get<std::string>();
-  const std::string which = fmt::format("backup {} of {}, with {} keys in all", id, moment_cell(backup.at("at_ms")),
-                                        value_cell(backup.at("keys")));
-  if (call.input.has("--replace")) {
-    const std::string names =
-        call.input.text("--as", call.input.text("--keyspace", value_cell(backup.at("keyspaces"))));
-    CAIRN_TRY_VOID(
-        call.confirm(fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, which)));
-  }
+  const std::string keys = backup.at("keys").is_null() ? "an unknown number of" : value_cell(backup.at("keys"));
+  const std::string which =
+      fmt::format("backup {} of {}, with {} keys in all", id, moment_cell(backup.at("at_ms")), keys);
+  if (call.input.has("--replace")) CAIRN_TRY_VOID(call.confirm(replacement_text(call.input, backup, which)));
   call.tell("restoring " + which);
   return run_backup_job(call, "POST", "/v1/backups/" + url_text(id) + "/restore");
 }
@@ -209,7 +230,7 @@ Result<void> show_backup_status(const OperatorCall& call) {
 
 void add_backup_commands(CliTable& table) {
   const CliArgument store{"--store", "STORE", "of backup.stores; default: the first"};
-  const CliArgument any{"backup", "BACKUP", "its id; default: latest"};
+  const CliArgument any{"backup", "BACKUP", "its id; default: latest, which skips safety backups"};
   const auto or_alone = [](std::vector<CliArgument> arguments) {
     arguments.insert(arguments.end(),
                      {{"--from", "PLACE", "ask no cluster, and read this directory or URL of a bucket"},
@@ -238,7 +259,7 @@ void add_backup_commands(CliTable& table) {
        operator_command("backup restore", "write a backup, or one keyspace of it, into the cluster",
                         {any,
                          store,
-                         {"--at", "TIME", "the newest backup up to this time, such as 2026-12-30T14:05Z"},
+                         {"--at", "TIME", "the latest backup up to this time, such as 2026-12-30T14:05Z"},
                          {"--keyspace", "NAME", "only this keyspace"},
                          {"--as", "NAME", "with --keyspace: the name that it gets"},
                          {"--replace", "", "back up the keyspaces that exist, and empty them first"},

@@ -25,7 +25,7 @@ std::string new_backup_id(uint64_t now_ms, uint64_t serial) {
 
 std::string BackupJob::text() const {
   constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
-  return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the newest backup" : "backup " + order.backup,
+  return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the latest backup" : "backup " + order.backup,
                      kVerbs.at(static_cast<size_t>(order.kind)), order.store,
                      order.before.empty() ? "" : ", before " + order.before);
 }
@@ -48,7 +48,8 @@ bool BackupJob::has_restored(RangeId range) const { return std::ranges::count(re
 
 void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
   // A restore that has begun without a fence stays so: its earlier workers would not respect one.
-  if (!std::exchange(restored.admitted, true)) restored.fenced = std::move(fenced_databases);
+  if (!std::exchange(restored.admitted, true) || !restored.fenced.empty())
+    restored.fenced = std::move(fenced_databases);
   stage = Stage::kCopy;
 }
 
@@ -56,7 +57,8 @@ void BackupJob::pause_for_backup(const std::string& store, uint64_t now_ms) {
   CAIRN_ASSERT(must_save_first() && !restored.fenced.empty());
   replacement.earlier_attempts = attempt;
   replacement.paused = std::exchange(
-      order, {.store = store, .backup = new_backup_id(now_ms, serial), .before = "a restore of " + order.backup});
+      order,
+      {.store = store, .backup = new_backup_id(now_ms, serial), .before = std::string(kBeforeRestore) + order.backup});
   begin_again({});
 }
 

@@ -37,6 +37,9 @@ struct BackupOrder {
   bool skips_census = false;  // A backup need not read its keys.
   std::string before = {};    // What waits for a backup, such as "FLUSHALL". Empty: nothing does.
 };
+// BackupOrder::before begins with this for a safety backup, which holds what a restore replaces. Manifests keep the
+// text, and it is the only mark of such a backup, so it must not change.
+inline constexpr std::string_view kBeforeRestore = "a restore of ";
 std::string_view to_string(BackupOrder::Kind kind);
 std::string new_backup_id(uint64_t now_ms, uint64_t serial);
 
@@ -107,7 +110,7 @@ struct BackupJob {
   RestoreFence fence() const;  // Returns the databases that only this restore may write to. There may be none.
   bool has_restored(RangeId range) const;
 
-  void admit_restore(std::vector<uint64_t> fenced_databases);
+  void admit_restore(std::vector<uint64_t> fenced_databases);  // A later call may close fewer databases.
   bool must_save_first() const { return order.replace && replacement.saved_as.empty(); }
   void pause_for_backup(const std::string& store, uint64_t now_ms);  // Requires: must_save_first(), behind the fence.
   void resume_after_backup();

@@ -23,6 +23,10 @@ std::vector<const BackupCatalog::Ended*> holding_restores(const BackupCatalog& c
 
 }  // namespace
 
+bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys) {
+  return notes.before.starts_with(kBeforeRestore) || (notes.before.starts_with("FLUSH") && keys == 0);
+}
+
 uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches) {
   uint64_t lost = 0;
   for (const auto& [database, had] : earlier) {

@@ -34,11 +34,15 @@ struct RetentionNotes {
   std::vector<HeldLoss> losses = {};
 };
 
+// Whether `latest` and `--at` pass a backup over, which has `keys` in all. A safety backup holds a state that somebody
+// has decided to discard. An empty backup before a flush would hide the one before the flush that emptied the cluster.
+bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys);
+
 // One backup, as the retention sees it.
 struct RetainedBackup {
   std::string id;
   uint64_t wall_ms = 0;
-  bool is_whole = true;  // No damage is known, and no census was skipped.
+  bool is_whole = true;  // No damage is known, no census was skipped, and `latest` may choose it.
   RetentionNotes notes = {};
 };
 

@@ -108,6 +108,8 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   void run_everywhere(const CommandCall& call, Instant deadline);
   void run_walk(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> keyspaces_of(const CommandCall& call) const;
+  // Finds out whether these keyspaces have keys or indexes that the flush would remove.
+  void flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces, std::function<void(bool)> done);
   void flush_after_backup(const CommandCall& call);
   void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                      uint64_t import = 0);

@@ -6,6 +6,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
+#include "server/commands/fence.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
@@ -37,6 +38,12 @@ KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
 
 bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& hub) {
   return std::ranges::find_first_of(keyspaces, hub.keyspaces.with_feed) != keyspaces.end();
+}
+
+// Asks a range for the number of its keys, or of those in the database of the call.
+RangeBroadcast::Part count_of(const sharding::RangeMap::Span& span, bool of_one_database) {
+  if (span.generation > 1) return {&kCountGenerationCommand, {std::to_string(span.generation)}};
+  return {of_one_database ? &kCountDatabaseCommand : &kCountKeysCommand};
 }
 
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
@@ -128,9 +135,34 @@ std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) con
   return keyspaces;
 }
 
+// The counts follow the earlier writes of the connection, as the flush itself would. A keyspace whose keys cannot be
+// counted may have some.
+void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
+                                      std::function<void(bool)> done) {
+  if (keyspaces.empty()) return done(false);
+  const KeyspaceId keyspace = keyspaces.back();
+  keyspaces.pop_back();
+  const bool takes_all = flush.spec->form == CommandForm::kAllKeyspaces;
+  // A count asks only one replica of a convergent range, which may lack keys that the flush would find.
+  if (consensus::is_convergent(keyspace) || ((takes_all || flush.place.database == 0) && indexes_.has_named(keyspace)))
+    return done(true);
+  RangeBroadcast all{{find_command("DBSIZE"), {}, flush.place, flush.proto, flush.target}, kNever, {}, {}};
+  all.call.place.keyspace = keyspace;
+  all.call.target.consistency = Consistency::kDefault;
+  const bool of_one_database = !takes_all && is_default(keyspace) && has_databases(*this);
+  all.part_for = [of_one_database](const sharding::RangeMap::Span& span) { return count_of(span, of_one_database); };
+  all.done = [=, this, done = std::move(done)](const std::vector<std::string>& counts, std::string_view error) {
+    const bool is_empty = error.empty() && std::ranges::count(counts, ":0\r\n") == std::ssize(counts);
+    is_empty ? flush_removes_any(flush, keyspaces, done) : done(true);
+  };
+  ask_all(loop_, ranges_, range_router_, std::move(all));
+}
+
 void CommandRouter::flush_after_backup(const CommandCall& call) {
-  const auto needs_backup = [this, call] {
-    return std::ranges::any_of(keyspaces_of(call), [this](KeyspaceId id) { return flush_guard_.guards(id); });
+  const auto needs_backup = [this, call](std::function<void(bool)> tell) {
+    std::vector<KeyspaceId> guarded = keyspaces_of(call);
+    std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.guards(id); });
+    flush_removes_any(call, std::move(guarded), std::move(tell));
   };
   const auto is_wanted = [this, id = call.target.id] {
     return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
@@ -173,12 +205,16 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
   // The system range knows no fence, so this node checks it before it has indexes dropped.
-  const auto has_right = [=, this] { return import == 0 || leased_import(keyspace, hub_) == import; };
+  const auto refusal = [=, this] {
+    const bool can_be_judged = import != 0 || level() >= kNumberedFlushesLevel;
+    return fence_refusal(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
+  };
   // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
   if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
-    if (!has_right())
-      return loop_.run_later(
-          [this, target = call.target] { range_router_.deliver(target, error_reply(kOtherImport)); });
+    if (const std::string_view error = refusal(); !error.empty())
+      return loop_.run_later([this, target = call.target, reply = error_of_parts(error_reply(error), flushed)] {
+        range_router_.deliver(target, reply);
+      });
     return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
       if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true, import);
       range_router_.deliver(call.target, error_of_parts(error, flushed));
@@ -196,14 +232,13 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
     if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
     if (import != 0) return {&kFlushGenerationCommand, {std::to_string(span.generation), std::to_string(import)}};
-    if (span.generation > 1)
-      return {counts ? &kCountGenerationCommand : &kFlushGenerationCommand, {std::to_string(span.generation)}};
-    if (!counts) return {call.spec};
-    return {is_default(keyspace) && has_databases(*this) ? &kCountDatabaseCommand : &kCountKeysCommand};
+    if (counts) return count_of(span, is_default(keyspace) && has_databases(*this));
+    if (span.generation > 1) return {&kFlushGenerationCommand, {std::to_string(span.generation)}};
+    return {call.spec};
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && has_right())
+    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && refusal().empty())
       indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return ask_keyspaces(call, keyspaces, kNever, some, import);

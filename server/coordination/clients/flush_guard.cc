@@ -46,8 +46,11 @@ void FlushGuard::await_backup(Flush flush, ReplyDone done) {
   };
   hub_.shared->learn_keyspaces([this, flush = std::move(flush), end](std::string_view reply) {
     if (reply.starts_with('-')) return end(reply);
-    if (catalog().flush_store() == nullptr || !flush.needs_backup()) return end(kFlushMayRun);
-    flush.is_wanted() ? order_backup(flush, end) : end(nothing_removed(flush, kClientHasLeft));
+    if (catalog().flush_store() == nullptr) return end(kFlushMayRun);
+    flush.needs_backup([this, flush, end](bool is_needed) {
+      if (!is_needed) return end(kFlushMayRun);
+      flush.is_wanted() ? order_backup(flush, end) : end(nothing_removed(flush, kClientHasLeft));
+    });
   });
 }
 
@@ -71,10 +74,17 @@ void FlushGuard::await_end(uint64_t serial, const Flush& flush, const ReplyDone&
     return CAIRN_PLANTED("flush-after-the-cut") && catalog().job && catalog().job->serial == serial &&
            catalog().job->cut != 0;
   };
+  // A cluster client may send its flush to all nodes at once, and the later ones then share the next backup. If this
+  // flush ran meanwhile, that backup would have only some of the keys, and would be the latest one.
+  const auto is_saved_again = [this, serial, what = flush.what] {
+    return catalog().job && catalog().job->serial == serial + 1 && catalog().job->order.before == what &&
+           what.starts_with("FLUSH");
+  };
   const auto heard_at = std::make_shared<Instant>(loop_.now());
   const auto is_over = [=, this] {
     if (hub_.shared->currency() == ClusterWideValues::Currency::kCurrent) *heard_at = loop_.now();
-    return catalog().has_ended(serial) || has_only_cut() || !flush.is_wanted() || loop_.now() > *heard_at + kSilenceMax;
+    return (catalog().has_ended(serial) && !is_saved_again()) || has_only_cut() || !flush.is_wanted() ||
+           loop_.now() > *heard_at + kSilenceMax;
   };
   loop_.poll_until(kNever, is_over, [=, this] {
     const BackupCatalog::Ended* ended = catalog().find_ended(serial);

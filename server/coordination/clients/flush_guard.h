@@ -10,9 +10,9 @@
 
 namespace cairn::server {
 
-// Invariant: if a store has `before_flush` when a flush arrives, the flush passes only after the good end of a backup
-// that has begun after it arrived. The cut of that backup is not enough: a job that loses its cut takes another.
-// Thread safety: on the range loop.
+// Invariant: if a store has `before_flush` when a flush arrives, and the flush finds something to remove, it passes
+// only after the good end of a backup that has begun after it arrived. The cut of that backup is not enough: a job that
+// loses its cut takes another. Thread safety: on the range loop.
 class FlushGuard : DataPlanePart {
  public:
   static constexpr size_t kWaitingMax = 1024;  // Further flushes at this node are refused.
@@ -21,8 +21,9 @@ class FlushGuard : DataPlanePart {
 
   struct Flush {
     std::string what;  // Names the flush in errors and in the list of backups.
-    // Whether the flush removes keys that are worth a backup. It is asked when the node's directory is current.
-    std::function<bool()> needs_backup;
+    // Finds out whether the flush removes anything that is worth a backup. It runs when the node's directory is
+    // current.
+    std::function<void(std::function<void(bool)>)> needs_backup;
     std::function<bool()> is_wanted;                                   // False: the client has left.
     std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Gets the job of the backup.
   };

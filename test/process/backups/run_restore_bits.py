@@ -91,7 +91,7 @@ def writes_during_a_restore(workspace):
             fenced.set()
             goes_on.wait(60)
     bucket.fault = hold
-    job = json.loads(new.run("backup restore --no-wait --json"))["job"]
+    job = json.loads(new.run("backup restore --no-wait --json").split("restoring")[0])["job"]
     wait_for(fenced.is_set, "the fence")
     script = "return redis.call('SET', KEYS[1], 2)"
     attempts = [[line.split()] for line in (

@@ -26,7 +26,7 @@ class Restore:
         self.saved = self.site.contents(0)
 
     def begin(self, name):
-        self.job = json.loads(self.site.run("backup restore --keyspace default --as %s --no-wait --json" % name))["job"]
+        self.job = json.loads(self.site.run("backup restore --keyspace default --as %s --no-wait --json" % name).split("restoring")[0])["job"]
 
     def state(self):
         return self.site.get("backup-jobs")[0]
@@ -81,7 +81,7 @@ def proof_fails(workspace):
 
     def intrude(_, target):
         opened.extend([target] * target.endswith("/cairn-store"))
-        if len(opened) == 2:  # The second step of the job opens the store.
+        if len(opened) == 3:  # The command has listed the store, and now the second step of the job opens it.
             site.call("SET", "intruder", 1, database=database)
     restore.bucket.fault = intrude
     site.run("backup restore --keyspace default --as copy --users", 1, "has 21 keys in place of 20")
