@@ -92,7 +92,7 @@ cairn_process_test(restore_faults DEEP 30 ONLY stand_still failing_index)
 cairn_process_test(restore_faults CI 7)
 cairn_process_test(undo USUAL 4 ONLY flushall_is_undone)
 cairn_process_test(undo DEEP 20 ONLY count_as_room without_a_full_node)
-cairn_process_test(undo CI 55)
+cairn_process_test(undo CI 58)
 cairn_process_test(unreadable_keys CI 6)
 cairn_process_test(write_forms CI 11)
 

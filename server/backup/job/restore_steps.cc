@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "server/backup/cipher.h"
 #include "server/backup/job/restore_client.h"
+#include "server/backup/job/restore_prefixes.h"
 #include "server/backup/job/restore_proof.h"
 #include "server/backup/job/restore_room.h"
 #include "server/backup/job/store_outages.h"
@@ -19,6 +20,7 @@
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -132,10 +134,32 @@ class Restoration {
     return databases;
   }
 
+  // Until the saved keyspace is made, this is its stand-in.
   Result<KeyspaceId> live_id(KeyspaceId saved) const {
-    const auto id = live_.keyspace_named(name_of(saved));
+    const auto id = stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
     if (!id) return objection("the keyspace {} was deleted meanwhile", name_of(saved));
     return *id;
+  }
+
+  // The planner of an earlier build would refuse the requests that a restore makes behind its fence.
+  bool may_clear_way() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
+  bool is_admitted() const { return backup_task_.job.restored.admitted; }
+  uint64_t own_fence() const { return import_number(backup_task_.job.fence().import); }
+  std::optional<KeyspaceId> stand_in(KeyspaceId saved) const {
+    return may_clear_way() ? stand_in_for(saved_, saved, live_) : std::nullopt;
+  }
+
+  // Whether the saved keyspace is going to take the place of a stand-in. Without --replace that must have nothing to
+  // lose.
+  Result<bool> displaces_stand_in(KeyspaceId saved) {
+    const std::optional<KeyspaceId> id = stand_in(saved);
+    if (!id) return false;
+    const uint64_t fence = live_.import_of(*id);
+    if (fence != (is_admitted() ? own_fence() : 0) || Feed::decode(live_.feed(*id)).is_on()) return false;
+    if (order_.replace) return true;
+    CAIRN_TRY(const std::string size, client_.call(live_.keyspace(*id).number, {"DBSIZE"}));
+    CAIRN_TRY_VOID(transfer::leaves_of(size));
+    return size == ":0\r\n" && live_.indexes(*id).record.indexes.empty();
   }
 
   // The databases of a saved `default` may be other keyspaces in this cluster. Those are never replaced.
@@ -154,24 +178,6 @@ class Restoration {
       if (size == ":0\r\n") continue;
       return objection("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
                        name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
-    }
-    return {};
-  }
-
-  // A rule that the backup lacks would lead its keys into a keyspace that may be in use.
-  Result<void> check_rules(KeyspaceId saved, KeyspaceId live) const {
-    for (const auto& [id, record] : live_.keyspaces()) {
-      for (const PrefixRule& rule : record.rules) {
-        const auto is_it = [&](const PrefixRule& old) {
-          return old.prefix == rule.prefix && old.from == saved && old.active();
-        };
-        const auto has_it = [&](const auto& old) { return std::ranges::any_of(old.second.rules, is_it); };
-        if (rule.from != live || std::ranges::any_of(saved_.keyspaces(), has_it)) continue;
-        return objection(
-            "a rule gives the prefix {} of {} to keyspace {}, and the backup has none. Restore with --keyspace and "
-            "--as",
-            sharding::quoted(rule.prefix), name_of(saved), record.name);
-      }
     }
     return {};
   }
@@ -205,33 +211,63 @@ class Restoration {
       return objection("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
                        name_of(saved), live_.keyspace(live).number, number);
     }
-    CAIRN_TRY_VOID(check_rules(saved, live));
     if (!order_.replace) CAIRN_TRY_VOID(check_indexes(saved, live));
     return check_empty(saved, live);
   }
 
-  // A rule moves no keys, and clients may have written some since its keyspace was deleted.
-  Result<void> check_prefixes_free(KeyspaceId saved) const {
-    const auto own = live_.keyspace_named(name_of(saved));
-    for (const PrefixRule& rule : saved_.keyspace(saved).rules) {
-      if (!rule.active() ||
-          (own && std::ranges::count(live_.keyspace(*own).rules, rule.prefix, &PrefixRule::prefix) != 0))
-        continue;
-      const std::string giver = is_default(rule.from) ? "default" : saved_.keyspace(rule.from).name;
-      const auto from = live_.keyspace_named(giver);
-      if (!from) continue;
-      using Found = std::optional<std::string>;
-      CAIRN_TRY(const Found key, backup_task_.on_loop<Found>([from, rule](const NodeParts& node, auto done) {
-        node.admin.find_key_with_prefix(*from, rule.prefix, done);
-      }));
-      if (!key) continue;
-      return objection(
-          "the keyspace {} holds keys with the prefix {} of {}, such as {}. Delete them, or restore with --keyspace "
-          "and "
-          "--as",
-          giver, sharding::quoted(rule.prefix), name_of(saved), sharding::quoted(*key));
+  // Returns the prefixes whose rules the restore has still to make, each with its saved keyspace. A rule may refine a
+  // shorter one, which comes first.
+  std::map<std::string, KeyspaceId> missing_rules() const {
+    std::map<std::string, KeyspaceId> missing;
+    for (const auto& [id, name] : names_) {
+      for (const PrefixRule& rule : saved_.keyspace(id).rules) {
+        if (order_.as.empty() && rule.active() && !live_rule(id, rule.prefix).active()) missing[rule.prefix] = id;
+      }
     }
-    return {};
+    return missing;
+  }
+
+  // The prefix of the result is empty if the keyspace has no such rule.
+  PrefixRule live_rule(KeyspaceId saved, const std::string& prefix) const {
+    const auto id = live_.keyspace_named(name_of(saved));
+    if (!id) return {};
+    const std::vector<PrefixRule>& rules = live_.keyspace(*id).rules;
+    const auto found = std::ranges::find(rules, prefix, &PrefixRule::prefix);
+    return found != rules.end() ? *found : PrefixRule();
+  }
+
+  // A rule moves no keys, and clients may have written some with its prefix since its keyspace was deleted. kInUse:
+  // there are such strays.
+  Result<void> check_prefix_free(const std::string& prefix, KeyspaceId saved) const {
+    const KeyspaceId from = keyspace_of_prefix(live_, prefix);
+    using Found = std::optional<std::string>;
+    CAIRN_TRY(const Found key, backup_task_.on_loop<Found>([from, prefix](const NodeParts& node, auto done) {
+      node.admin.find_key_with_prefix(from, prefix, done);
+    }));
+    if (!key) return {};
+    return Error{
+        ErrorCode::kInUse,
+        fmt::format("the keyspace {} holds keys with the prefix {} of {}, such as {}. {}, or restore with "
+                    "--keyspace and --as",
+                    is_default(from) ? "default" : live_.keyspace(from).name, sharding::quoted(prefix), name_of(saved),
+                    sharding::quoted(*key), may_clear_way() && !order_.replace ? "Give --replace" : "Delete them")};
+  }
+  bool removes_strays() const { return may_clear_way() && backup_task_.job.must_save_first(); }
+
+  Result<void> check_grant(const Request& request) const {
+    const auto change = backup_task_.on_loop<DirectoryChange>(
+        [request](const NodeParts& node, auto done) { done(node.admin.preview(request)); });
+    return change ? Result<void>() : change.error();
+  }
+
+  Result<void> check_absent(KeyspaceId saved) {
+    KeyspaceRecord record = record_for(saved);
+    CAIRN_TRY(const bool displaces, displaces_stand_in(saved));
+    if (displaces) record.number = 0;
+    const Result<void> granted = check_grant({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
+    if (granted) return {};
+    return objection("the keyspace {} cannot be made as it was: {}. {}", record.name, granted.error().message,
+                     stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
   }
 
   Result<void> check_all() {
@@ -247,17 +283,11 @@ class Restoration {
         if (const std::string why = leader_zones_objection(saved_.keyspace(), live_.level()); !why.empty())
           return objection("the keyspace default cannot be made as it was: {}", why);
       }
-      if (order_.as.empty()) CAIRN_TRY_VOID(check_prefixes_free(id));
-      if (const auto live = live_.keyspace_named(name)) {
-        CAIRN_TRY_VOID(check_existing(id, *live));
-        continue;
-      }
-      const Request request{.kind = Request::Kind::kCreateKeyspace, .text = record_for(id).encode()};
-      const auto change = backup_task_.on_loop<DirectoryChange>(
-          [request](const NodeParts& node, auto done) { done(node.admin.preview(request)); });
-      if (!change)
-        return objection("the keyspace {} cannot be made as it was: {}. Create it yourself first", name,
-                         change.error().message);
+      const auto live = live_.keyspace_named(name);
+      CAIRN_TRY_VOID(live ? check_existing(id, *live) : check_absent(id));
+    }
+    for (const auto& [prefix, id] : missing_rules()) {
+      if (!removes_strays()) CAIRN_TRY_VOID(check_prefix_free(prefix, id));
     }
     return {};
   }
@@ -265,7 +295,7 @@ class Restoration {
   Result<CatalogEdit> check() {
     if (backup_task_.job.attempt > BackupJob::kRestoreAttemptsMax)
       return Error{ErrorCode::kUnavailable, backup_task_.job.trouble};
-    if (!backup_task_.job.restored.admitted) CAIRN_TRY_VOID(check_all());
+    if (!is_admitted()) CAIRN_TRY_VOID(check_all());
     CAIRN_TRY(const auto peers, backup_task_.on_loop<std::vector<PeerView>>(
                                     [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
     std::vector<NodeId> nodes;
@@ -323,13 +353,18 @@ class Restoration {
   }
 
   // A restore that replaces reads all its keys once before it removes any. The backup of the present keys is no way
-  // back from a damaged chunk, because it shares the chunks of all tables that have not changed.
+  // back from a damaged chunk, because it shares the chunks of all tables that have not changed. Any restore reads the
+  // keys that a later rule might concern.
   Result<CatalogEdit> measure() {
     const std::vector<CutPart> parts = begin_own_parts();
     CAIRN_TRY_VOID(check_room_for_restore(backup_task_, load()));
-    if (!backup_task_.job.must_save_first()) return end_of_share(backup_task_);
+    if (is_admitted()) return end_of_share(backup_task_);
     for (const CutPart& part : parts) {
-      if (const Result<Census> read = reader_.rehearse(part, now_ms(), saved_); !read)
+      const KeyspaceId id = part.range.keyspace_id;
+      const auto live = live_.keyspace_named(name_of(id));
+      LaterRuleCheck keys(part.range.number, live ? later_rules(saved_, id, live_, *live) : std::vector<LaterRule>());
+      if (!order_.replace && !keys.has_rules()) continue;
+      if (const Result<Census> read = reader_.read(part, now_ms(), saved_, keys); !read)
         return with_context(read.error(), "backup " + manifest_.id);
       backup_task_.moved += manifest_.bytes_of(part.range.id);
     }
@@ -351,6 +386,7 @@ class Restoration {
       if ((reply.starts_with('-') && !is_passing(reply)) || tries == kGrantTries)
         return objection("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
       CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+      CAIRN_TRY_VOID(look());
     }
     return {};
   }
@@ -378,51 +414,84 @@ class Restoration {
         [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
   }
 
-  // A rule may refine a shorter one, which must be active by then.
+  // The request of a rule from behind the fence brings its number. Before that, none is needed.
+  Request rule_request(const std::string& prefix, KeyspaceId taker) const {
+    KeyspaceRecord record = live_.keyspace(taker);
+    record.rules = {{prefix}};
+    const bool is_behind_fence = is_admitted() && live_.import_of(keyspace_of_prefix(live_, prefix)) != 0;
+    return {
+        .kind = Request::Kind::kChangeKeyspace, .serial = is_behind_fence ? own_fence() : 0, .text = record.encode()};
+  }
+
+  // Makes the missing rules, until it comes to one that has to wait for the fence: its keyspace is not made yet, or
+  // strays have to be saved and removed first. Such a rule must not turn out to be impossible only after the emptying.
   Result<void> make_rules() {
-    std::map<std::string, KeyspaceId> rules;
-    for (const auto& [id, name] : names_) {
-      for (const PrefixRule& rule : saved_.keyspace(id).rules) {
-        if (rule.active()) rules[rule.prefix] = id;
-      }
-    }
-    for (const auto& [prefix, saved] : rules) {
+    bool waits = false;
+    for (const auto& [prefix, saved] : missing_rules()) {
       CAIRN_TRY(const KeyspaceId id, live_id(saved));
-      KeyspaceRecord record = live_.keyspace(id);
-      record.rules = {{prefix}};
-      const auto is_it = [&](const PrefixRule& rule) { return rule.prefix == record.rules[0].prefix && rule.active(); };
-      CAIRN_TRY_VOID(bring_about(
-          "the prefix " + sharding::quoted(prefix),
-          [&] { return std::ranges::any_of(live_.keyspace(id).rules, is_it); },
-          asking({.kind = Request::Kind::kChangeKeyspace, .text = record.encode()})));
+      const std::string what = "the prefix " + sharding::quoted(prefix);
+      const Request request = rule_request(prefix, id);
+      waits = waits || stand_in(saved).has_value();
+      Result<void> is_free;
+      bool was_asked = removes_strays();  // Otherwise the check has just looked for strays.
+      const auto is_settled = [&, &wanted = prefix, taker = saved] {
+        const PrefixRule rule = live_rule(taker, wanted);
+        if (rule.prefix.empty() && std::exchange(was_asked, true)) is_free = check_prefix_free(wanted, taker);
+        return rule.active() || (!is_free && is_free.error().code == ErrorCode::kInUse);
+      };
+      if (!waits) CAIRN_TRY_VOID(bring_about(what, is_settled, asking(request)));
+      if (!waits && live_rule(saved, prefix).active()) continue;
+      if (!waits && !removes_strays()) return is_free;
+      waits = true;
+      if (const Result<void> granted = check_grant(request); !granted) return with_context(granted.error(), what);
     }
     return {};
   }
 
+  // A stand-in gives way only behind the fence, where no client can write to it any more.
+  Result<void> make_keyspace(KeyspaceId saved) {
+    KeyspaceRecord record = record_for(saved);
+    CAIRN_TRY(const bool displaces, displaces_stand_in(saved));
+    if (displaces && !is_admitted()) return {};
+    if (is_admitted() && !displaces && stand_in(saved))
+      return objection("a client has just written to database {}. Give --replace", saved_.keyspace(saved).number);
+    if (displaces) record.number = saved_.keyspace(saved).number;
+    const Result<void> made = bring_about(
+        "the keyspace " + record.name, [&] { return live_.keyspace_named(record.name).has_value(); },
+        asking(
+            {.kind = Request::Kind::kCreateKeyspace, .serial = displaces ? own_fence() : 0, .text = record.encode()}));
+    // A client may have made a stand-in just now.
+    return !made && !is_admitted() && displaces_stand_in(saved).value_or(false) ? Result<void>() : made;
+  }
+
+  // What cannot be made yet is made when this stage runs again, behind the fence. Until then the fence also closes the
+  // keyspaces that may have strays.
   Result<CatalogEdit> make_keyspaces() {
-    for (const auto& [id, name] : names_) {
-      const KeyspaceRecord record = record_for(id);
-      CAIRN_TRY_VOID(bring_about(
-          "the keyspace " + name, [&] { return live_.keyspace_named(record.name).has_value(); },
-          asking({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()})));
-    }
+    for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
     if (is_whole_backup()) CAIRN_TRY_VOID(choose_for_default());
-    if (order_.as.empty()) CAIRN_TRY_VOID(make_rules());
-    std::vector<uint64_t> fenced;
+    CAIRN_TRY_VOID(make_rules());
+    std::set<uint64_t> fenced;
+    bool has_stand_ins = false;
     for (const auto& [id, name] : names_) {
       CAIRN_TRY(const auto databases, databases_of(id));
-      for (const auto& [saved, live] : databases) fenced.push_back(live);
+      for (const auto& [saved, live] : databases) fenced.insert(live);
+      has_stand_ins = has_stand_ins || stand_in(id).has_value();
     }
+    for (const auto& [prefix, id] : missing_rules())
+      fenced.insert(live_.keyspace(keyspace_of_prefix(live_, prefix)).number);
     if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
     CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
-    return CatalogEdit(
-        [fenced, first = first.name, now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
-          if (!catalog.job) return;
-          catalog.job->admit_restore(fenced);
-          const std::string* flush_store = catalog.flush_store();
-          if (catalog.job->must_save_first())
-            catalog.job->pause_for_backup(flush_store != nullptr ? *flush_store : first, now_ms);
-        });
+    return CatalogEdit([fenced, has_stand_ins, first = first.name,
+                        now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
+      if (!catalog.job) return;
+      catalog.job->admit_restore({fenced.begin(), fenced.end()});
+      const std::string* flush_store = catalog.flush_store();
+      if (catalog.job->must_save_first()) {
+        catalog.job->pause_for_backup(flush_store != nullptr ? *flush_store : first, now_ms);
+      } else if (has_stand_ins) {
+        catalog.job->begin_again({});
+      }
+    });
   }
 
   // FLUSHDB drops the indexes too. It brings the epoch of the fence to each range, as the writes do.
@@ -437,6 +506,11 @@ class Restoration {
         if (reply.starts_with('-'))
           return objection("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
       }
+    }
+    client_.set_consistency(Consistency::kQuorum);
+    for (const auto& [prefix, saved] : missing_rules()) {
+      const uint64_t database = live_.keyspace(keyspace_of_prefix(live_, prefix)).number;
+      CAIRN_TRY_VOID(delete_keys_with_prefix(client_, database, prefix));
     }
     return CatalogEdit([](BackupCatalog& catalog) {
       if (catalog.job) catalog.job->end_emptying();
@@ -639,7 +713,9 @@ class Restoration {
         }
       }
     }
-    const std::string text = fmt::format("backup {} is restored: {}{}", manifest_.id, fmt::join(names, ", "), remarks);
+    const uint64_t keys = backup_task_.job.restored.census.keys();
+    const std::string text = fmt::format("backup {} is restored: {}, with {} key{}{}", manifest_.id,
+                                         fmt::join(names, ", "), keys, keys == 1 ? "" : "s", remarks);
     if (flaws.empty()) return end_of_job(backup_task_, text);
     return end_of_job(backup_task_, objection("{}. But {}", text, fmt::join(flaws, "; ")));
   }

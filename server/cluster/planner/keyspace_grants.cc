@@ -11,6 +11,7 @@
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/databases.h"
+#include "server/commands/fence.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 
@@ -88,8 +89,13 @@ class NewPlaces {
 
 class KeyspaceGrant {
  public:
-  KeyspaceGrant(const PlannerFacts& facts, KeyspaceRecord wanted)
-      : facts_(facts), directory_(*facts.directory), wanted_(std::move(wanted)), edits_(facts, true) {}
+  // `restore` is the number of the fence of the restore that asks, or 0.
+  KeyspaceGrant(const PlannerFacts& facts, KeyspaceRecord wanted, uint64_t restore = 0)
+      : facts_(facts),
+        directory_(*facts.directory),
+        wanted_(std::move(wanted)),
+        restore_(restore),
+        edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
     CAIRN_TRY_VOID(check_keyspace_name(wanted_.name));
@@ -141,21 +147,10 @@ class KeyspaceGrant {
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
     if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
-    if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
-    if (directory_.import_of(id) != 0)
-      return objection("it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
-    for (const auto& [other, record] : directory_.keyspaces()) {
-      const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
-      if (inner != record.rules.end()) {
-        return objection("keyspace {} has its prefix {} from this one; delete that keyspace first", record.name,
-                         sharding::quoted(inner->prefix));
-      }
-    }
-    edits_.change.cluster.emplace(*directory_.cluster()).last_range = edits_.new_id();
-    edits_.change.keyspaces[id] = std::nullopt;
+    edits_.change.cluster.emplace(*directory_.cluster());
+    CAIRN_TRY_VOID(drop(id));
     uint64_t bytes = 0;
     for (const auto& span : directory_.range_map().spans(id)) {
-      edits_.change.ranges[span.range] = std::nullopt;
       if (const RangeFacts* led = facts_.led(*directory_.find_range(span.range))) bytes += led->bytes;
     }
     return done(fmt::format("keyspace {} is deleted with all its keys: {} ranges with about {} bytes", wanted_.name,
@@ -166,6 +161,28 @@ class KeyspaceGrant {
   DirectoryChange done(std::string event) {
     edits_.change.events.push_back(std::move(event));
     return std::move(edits_.change);
+  }
+
+  bool is_closed(KeyspaceId id) const {
+    return !fence_refusal(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
+  }
+
+  // Requires: the change has the row of the cluster.
+  Result<void> drop(KeyspaceId id) {
+    if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
+    if (is_closed(id))
+      return objection("it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
+    for (const auto& [other, record] : directory_.keyspaces()) {
+      const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
+      if (inner != record.rules.end()) {
+        return objection("keyspace {} has its prefix {} from this one; delete that keyspace first", record.name,
+                         sharding::quoted(inner->prefix));
+      }
+    }
+    if (edits_.change.cluster) edits_.change.cluster->last_range = edits_.new_id();
+    edits_.change.keyspaces[id] = std::nullopt;
+    for (const auto& span : directory_.range_map().spans(id)) edits_.change.ranges[span.range] = std::nullopt;
+    return {};
   }
 
   Result<KeyspaceId> existing() const {
@@ -185,8 +202,11 @@ class KeyspaceGrant {
     }
     if (wanted_.number < lowest) return objection("the numbers below {} are the databases of default", lowest);
     for (const auto& [id, record] : directory_.keyspaces()) {
-      if (record.number == wanted_.number)
-        return objection("keyspace {} has the number {}", record.name, record.number);
+      if (record.number != wanted_.number) continue;
+      if (restore_ == 0) return objection("keyspace {} has the number {}", record.name, record.number);
+      // One change deletes the stand-in and creates its successor. Otherwise a client would make another in between.
+      CAIRN_TRY_VOID(drop(id));
+      edits_.change.events.push_back(fmt::format("keyspace {} gives way to {}", record.name, wanted_.name));
     }
     cluster.last_number = std::max(cluster.last_number, wanted_.number);
     return {};
@@ -230,7 +250,7 @@ class KeyspaceGrant {
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
-      if (directory_.import_of(from) != 0)
+      if (is_closed(from))
         return objection("the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
       record.rules.push_back({rule.prefix, from});
     }
@@ -294,6 +314,7 @@ class KeyspaceGrant {
   const PlannerFacts& facts_;
   const Directory& directory_;
   KeyspaceRecord wanted_;
+  const uint64_t restore_;
   RangeChangeOrders edits_;
 };
 
@@ -319,7 +340,7 @@ Result<void> check_keyspace_name(std::string_view name) {
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts) {
   auto wanted = KeyspaceRecord::decode(request.text);
   if (!wanted) return objection("the leader of the system range cannot read this keyspace");
-  KeyspaceGrant grant(facts, std::move(*wanted));
+  KeyspaceGrant grant(facts, std::move(*wanted), request.serial);
   if (request.kind == Request::Kind::kCreateKeyspace) return grant.create();
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }

@@ -111,7 +111,7 @@ def conflicts_with_the_cluster(workspace):
     new.run("keyspace create orders --prefix order: --ranges 1")
     new.run("keyspace create alpha --sharding range")
     new.send([("SET", "order:1", "live")])
-    new.run("backup restore --keyspace default", 1, "a rule gives")
+    new.run("backup restore --keyspace default", 1, "a later rule gives")
     new.run("backup restore --keyspace alpha --as cursors", 1, "SCAN needs")
     new.run("keyspace create beta --ranges 1")
     new.send([("SELECT", new.number("beta")), ("FT.CREATE", "people", "SCHEMA", "name", "TAG")])

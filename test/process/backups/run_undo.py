@@ -179,6 +179,82 @@ def a_deleted_keyspace_returns(workspace):
     wait_for(lambda: "orders" not in str(site.get("keyspaces")), "the deletion after its backup")
 
 
+def latest_is_not_the_mistake(workspace):
+    """A cluster client sends its flush to each node, in turn or at once. Neither that nor its undoing hides the good backup."""
+    store = HeldStore(workspace)
+    site = store.site
+    site.run("backup schedule --before-flush")
+    site.send([*strings(100), ("FLUSHALL",), ("FLUSHALL",), ("FLUSHDB",)])
+    expect([backup["keys"] for backup in site.get("backups")] == [100], "flushes that remove nothing: %s" % site.get("backups"))
+    good, good_ms = site.ids()[0], site.get("backup-schedules")[0]["last_good_ms"]
+    question = site.run("backup restore --replace --users", 2)
+    expect(all(word in question for word in ("100 keys", "function libraries", "notify-keyspace-events", "users")), question)
+    site.run("backup restore --replace --yes", says="default, with 100 keys")
+    expect([backup["skipped_by_latest"] for backup in site.get("backups")] == [True, False], "the list: %s" % site.get("backups"))
+    expect(site.get("backup-schedules")[0]["last_good_ms"] == good_ms, "a safety backup puts the next scheduled one off")
+    site.run("backup restore latest --keyspace default --as first", says="restoring backup " + good)
+    site.run("backup restore --at 2999-01-01T00:00Z --keyspace default --as second", says="restoring backup " + good)
+    job = ask(site.asked.admin, "POST", "/v1/backups/latest/restore?keyspace=default&as=third").json()["job"]
+    site.run("job wait " + job, says="backup %s is restored: third, with 100 keys" % good)
+
+    store.hold()
+    flushes = [in_background(site.call, "FLUSHALL")]
+    store.wait()
+    flushes.append(in_background(site.call, "FLUSHALL"))
+    wait_for(lambda: site.get("backup-jobs")[0]["state"] == "queued", "the next backup")
+    store.goes_on.set()
+    expect([flush.result() for flush in flushes] == [b"OK"] * 2, "the flushes")
+    expect([backup["keys"] for backup in site.get("backups")[:2]] == [400, 400], "flushes at once: %s" % site.get("backups"))
+
+    # A flush of a convergent keyspace always takes a backup.
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    site.send([("FLUSHALL",)])
+    expect(site.get("backups")[0]["keys"] == 0, "the backup of the empty cluster")
+    site.run("backup verify", says="backup %s is sound" % site.ids()[1])
+
+
+def a_deletion_is_undone_beside_clients(workspace):
+    """The application goes on with the prefix and with the number of its deleted keyspace."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.ranges": 2})
+    site.run("keyspace create carts --prefix cart: --number 2 --ranges 1")
+    site.send([("SET", "cart:1", "tea"), ("SET", "other", "old"), ("SAVE",), ("SET", "other", "new")])
+    restore = "backup restore %s " % site.ids()[0]
+
+    def expect_undone(other):
+        expect(site.call("KEYS", "*", database=2) == [b"cart:1"] and site.call("GET", "cart:1") == b"tea", "the keys and the rule")
+        expect(site.call("KEYS", "*") == [b"other"] and site.call("GET", "other") == other, "the keys of default")
+        expect(site.number("carts") == 2 and "db2" not in str(site.get("keyspaces")), "the keyspaces")
+    site.run("keyspace delete carts --yes")
+    site.call("BLPOP", "jobs", 0.001, database=2)
+    site.run(restore + "--keyspace carts")
+    expect_undone(b"new")
+    for choice, other in ("--keyspace carts", b"new"), ("", b"old"):
+        site.run("keyspace delete carts --yes")
+        site.send([*(("SET", "cart:%d" % number, "stray") for number in range(20)), ("SELECT", 2), ("SET", "stray", 1)])
+        site.run(restore + choice, 1, "Give --replace")
+        site.run(restore + choice + " --replace", 2, "with its prefixes or its number")
+        site.run(restore + choice + " --replace --yes")
+        expect_undone(other)
+        expect(site.get("backups")[0]["keys"] == 22, "the safety backup lacks what was removed: %s" % site.get("backups")[0])
+    site.run("keyspace delete carts --yes")
+    site.recipe("Bring back a deleted keyspace", {"--replace": "--replace --yes"})
+    expect_undone(b"old")
+
+
+def a_later_rule_blocks_only_its_own_keys(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.ranges": 1})
+    site.send([("SET", "user:1", "ada"), ("SET", "log:1", 1), ("SAVE",), ("DEL", "log:1"), ("SAVE",), ("DEL", "user:1")])
+    without_logs, with_logs = site.ids()
+    site.run("keyspace create logs --prefix log: --ranges 1")
+    site.send([("SET", "log:2", 2)])
+    for choice in "", "--replace --yes":
+        said = site.run("backup restore %s %s" % (with_logs, choice), 1, "a later rule")
+        expect("log:1" in said and "Nothing was written" in said and site.call("DBSIZE") == 0, said)
+    for choice in "", "--replace --yes":
+        site.run("backup restore %s %s" % (without_logs, choice))
+        expect(site.call("GET", "user:1") == b"ada" and site.call("GET", "log:2") == b"2", "the keys after a restore " + choice)
+
+
 def restart_with_small_disk(node):
     node.kill()
     node.flags.append("--disk.budget=64MiB")
@@ -301,7 +377,8 @@ def a_deleted_backup_ends_its_restore(workspace):
     bucket.fault = delete_once_emptied
     said = site.run("backup restore %s --store main --replace --yes --timeout 30" % doomed, 1, "was deleted from the store main")
     expect("has what was there before" in said, said)
-    site.run("backup restore --replace --yes")
+    site.run("backup restore --replace --yes", 1, "give its id, such as " + site.ids()[0])
+    site.run("backup restore %s --replace --yes" % site.ids()[0])
     expect(site.call("KEYS", "*") == [b"mine"], "the keys that were replaced")
 
 
@@ -467,6 +544,7 @@ def main():
     global RUNNER
     RUNNER = Runner(__doc__)
     checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
+              latest_is_not_the_mistake, a_deletion_is_undone_beside_clients, a_later_rule_blocks_only_its_own_keys,
               replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
               the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]

@@ -24,7 +24,8 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              **{"moving-out: " + name: "run_export.py" for name in ("Export", "What a file leaves out")},
              **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
-             "backups: Undo a mistake": "run_undo.py", "repairing: I have deleted data": "run_undo.py",
+             "backups: Undo a mistake": "run_undo.py", "backups: Bring back a deleted keyspace": "run_undo.py",
+             "repairing: I have deleted data": "run_undo.py",
              **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
 

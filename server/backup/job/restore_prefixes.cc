@@ -1,0 +1,41 @@
+#include "server/backup/job/restore_prefixes.h"
+
+#include <fmt/format.h>
+
+namespace cairn::server::backup {
+
+Result<void> LaterRuleCheck::take(const transfer::Piece& piece) {
+  for (const LaterRule& rule : rules_) {
+    if (piece.key.database != database_ || !piece.key.name.starts_with(rule.prefix)) continue;
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("it has the key {}, and a later rule gives the prefix {} to keyspace {}. Restore with "
+                             "--keyspace and --as",
+                             sharding::quoted(piece.key.name), sharding::quoted(rule.prefix), rule.taker)};
+  }
+  return {};
+}
+
+Result<void> delete_keys_with_prefix(transfer::Target& target, uint64_t database, std::string_view prefix) {
+  std::string pattern;
+  for (const char byte : prefix) pattern += {'\\', byte};
+  pattern += '*';
+  std::string cursor = "0";
+  do {
+    CAIRN_TRY(const std::string page, target.call(database, {"SCAN", cursor, "MATCH", pattern, "COUNT", "10000"}));
+    CAIRN_TRY(const std::vector<std::string> words, transfer::leaves_of(page));
+    if (words.empty()) return Error{ErrorCode::kUnsupported, "the answer to SCAN has no cursor"};
+    cursor = words.front();
+    for (const std::string& key : std::span(words).subspan(1)) {
+      transfer::Request deletion;
+      deletion.add({"DEL", key});
+      deletion.done = [](std::string_view reply, bool /*repeated*/) -> Result<void> {
+        CAIRN_TRY_VOID(transfer::leaves_of(reply));
+        return {};
+      };
+      CAIRN_TRY_VOID(target.send(database, std::move(deletion)));
+    }
+  } while (cursor != "0");
+  return target.wait();
+}
+
+}  // namespace cairn::server::backup

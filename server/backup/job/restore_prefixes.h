@@ -1,0 +1,27 @@
+// The keys that stand between a restore and a prefix rule: in the backup, and in the cluster.
+#pragma once
+
+#include "server/cluster/backups/restore_conflicts.h"
+#include "server/transfer/piece.h"
+#include "server/transfer/target.h"
+
+namespace cairn::server::backup {
+
+// Fails at the first key of a backup that a later rule would lead into another keyspace, which may be in use.
+class LaterRuleCheck final : public transfer::Sink {
+ public:
+  // The rules concern the keys of `database` in the backup.
+  LaterRuleCheck(uint64_t database, std::vector<LaterRule> rules) : database_(database), rules_(std::move(rules)) {}
+
+  bool has_rules() const { return !rules_.empty(); }
+  Result<void> take(const transfer::Piece& piece) override;
+
+ private:
+  const uint64_t database_;
+  const std::vector<LaterRule> rules_;
+};
+
+// Deletes all keys of a database that have the prefix. Requires: nobody else writes there.
+Result<void> delete_keys_with_prefix(transfer::Target& target, uint64_t database, std::string_view prefix);
+
+}  // namespace cairn::server::backup

@@ -1,0 +1,49 @@
+#include "server/cluster/backups/restore_conflicts.h"
+
+#include <algorithm>
+
+#include "server/commands/databases.h"
+
+namespace cairn::server {
+
+std::optional<KeyspaceId> stand_in_for(const Directory& saved, KeyspaceId id, const Directory& live) {
+  const KeyspaceRecord& wanted = saved.keyspace(id);
+  if (wanted.number == 0 || wanted.number >= kDatabases || live.keyspace_named(wanted.name)) return std::nullopt;
+  const std::string usual_name = "db" + std::to_string(wanted.number);  // fill_vacancy() gives these names.
+  for (const auto& [other, record] : live.keyspaces()) {
+    if (record.number != wanted.number) continue;
+    const bool has_usual_name = record.name == usual_name || record.name.starts_with(usual_name + "-");
+    if (has_usual_name && record.rules.empty() && !saved.keyspace_named(record.name)) return other;
+  }
+  return std::nullopt;
+}
+
+KeyspaceId keyspace_of_prefix(const Directory& live, std::string_view prefix) {
+  KeyspaceId owner;
+  size_t longest = 0;
+  for (const auto& [id, record] : live.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      if (!rule.active() || !prefix.starts_with(rule.prefix) || rule.prefix.size() < longest) continue;
+      longest = rule.prefix.size();
+      owner = id;
+    }
+  }
+  return owner;
+}
+
+std::vector<LaterRule> later_rules(const Directory& saved, KeyspaceId id, const Directory& live, KeyspaceId target) {
+  std::vector<LaterRule> later;
+  for (const auto& [taker, record] : live.keyspaces()) {
+    for (const PrefixRule& rule : record.rules) {
+      const auto is_it = [&](const PrefixRule& old) {
+        return old.prefix == rule.prefix && old.from == id && old.active();
+      };
+      const auto has_it = [&](const auto& old) { return std::ranges::any_of(old.second.rules, is_it); };
+      if (rule.from == target && std::ranges::none_of(saved.keyspaces(), has_it))
+        later.push_back({rule.prefix, record.name});
+    }
+  }
+  return later;
+}
+
+}  // namespace cairn::server
