@@ -105,7 +105,8 @@ $("restore-form").addEventListener("submit", (event) => {
   const { backup } = $("restore-form").dataset,
     chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
     shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the present ones too.",
-    strays = chosen.as || chosen.keyspace === "default" ? "" : " Keys written with the prefixes or the number of a deleted keyspace go too.",
+    keepsStrays = chosen.as || chosen.keyspace === "default",
+    strays = keepsStrays ? "" : " Keys written with the prefixes or the number of a deleted keyspace go too.",
     names = chosen.as || chosen.keyspace || "all keyspaces of the backup",
     question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${shared}${strays}`;
   $("restore-form").hidden = true;
