@@ -7,7 +7,7 @@ namespace cairn::server {
 namespace {
 constexpr char kMarkAnswerTag = 'M';
 constexpr std::string_view kMarkRows = "\xff\xff\xff\xff\x10";
-constexpr size_t kMarkBytesMax = 32;
+constexpr size_t kMarkBytesMax = 40;
 
 // The TransactionParticipant answers them.
 constexpr CommandSpec cut_step(std::string_view name, StepKind kind) {
@@ -28,16 +28,21 @@ std::string cut_step_id(NodeId origin, uint64_t cut) {
   return id;
 }
 
-std::string mark_row_of(std::string_view step_id) { return std::string(kMarkRows).append(step_id); }
+std::string mark_row_of(std::string_view step_id, LogIndex fence_index) {
+  std::string row = std::string(kMarkRows).append(step_id);
+  if (fence_index.value != 0) put_varint(row, fence_index.value);
+  return row;
+}
 
-std::optional<uint64_t> cut_marked_by(std::string_view operations) {
+std::optional<CutMark> cut_marked_by(std::string_view operations) {
   if (operations.size() > kMarkBytesMax) return std::nullopt;
   storage::BatchReader reader(operations);
   storage::Op op;
   if (!reader.next(op) || !op.key.starts_with(kMarkRows) || !reader.rest().empty()) return std::nullopt;
   Decoder id(op.key.substr(kMarkRows.size()));
   id.varint();
-  return id.u64();
+  const uint64_t cut = id.u64();
+  return CutMark{cut, {id.at_end() ? 0 : id.varint()}};
 }
 
 std::string MarkAnswer::encode() const {

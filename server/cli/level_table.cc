@@ -116,7 +116,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLoadOriginsLevel, "leaders follow their clients"},
     {kFeedsLevel, "a keyspace may have a feed of changes"},
     {kSnapshotCountsLevel, "a snapshot carries its count of keys"},
-    {kLiveUndoLevel, "a deleted keyspace can be restored while its clients keep running"},
+    {kLiveUndoLevel,
+     "a deleted keyspace can be restored while its clients keep running; the fence of a restore or an import also "
+     "stops transactions across ranges that began before it"},
     {kLargeFeedPagesLevel, "a feed publishes larger batches when it has a backlog"},
     {kFeedGapsLevel, "FLUSHDB, SWAPDB and `--replace` write a `gap` into a feed instead of being refused"},
     {kListedChunksLevel,

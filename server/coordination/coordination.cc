@@ -22,6 +22,7 @@ void Coordination::tick(Instant now) {
   router_.tick(now);
   transactions_.tick();
   index_builds_.tick();
+  system_rows_.import_watch().tick();
   if (!hub_.keyspaces.imports.empty()) {
     system_rows_.import_watch().confirm_leaders();
     (void)system_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.

@@ -102,7 +102,7 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
       replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
-  const std::optional<uint64_t> cut = cut_marked_by(data->operations);  // It leaves no row, and so no further SSTable.
+  const std::optional<CutMark> cut = cut_marked_by(data->operations);  // It leaves no row, and so no further SSTable.
   const std::string_view operations = cut ? "" : data->operations.substr(part_place_);
   size_t count = operations_left;
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
@@ -124,7 +124,8 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
     replica_.metrics.entries_applied.add_owned();
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
       traced.applied(replica_.range, entry.index);
-    if (cut && sound()) replica_.host.marked(replica_.self, *cut);
+    if (cut && cut->fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, cut->fence_index);
+    if (cut && sound()) replica_.host.marked(replica_.self, cut->cut);
   }
   if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
   return last;

@@ -68,11 +68,11 @@ Duration cut_time_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
-// The origin of a cut knows that the keyspace of this range has a fence.
-bool expects_fence(const TransactionStep& step) {
+// Returns CutMark::fence_index for the step of a cut.
+LogIndex fence_index_of(const TransactionStep& step) {
   Decoder in(step.body);
   (void)in.varint();
-  return !in.at_end() && in.varint() != 0;
+  return {in.at_end() ? 0 : in.varint()};
 }
 
 bool say(RespWriter& reply, std::string_view text) {
@@ -504,8 +504,9 @@ std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& st
 // It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
 std::string TransactionParticipant::mark(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
-  // This node has not heard of the fence yet. It would acknowledge writes that the backup before a restore lacks.
-  if (expects_fence(step) && replica_.retention.import == 0) return std::string(kKeysTaken);
+  // If this node has not heard of the fence yet, it would acknowledge writes that the backup before a restore lacks.
+  const LogIndex fence_index = fence_index_of(step);
+  if (fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, fence_index);
   if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
@@ -518,7 +519,7 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
   for (const consensus::Member& member : replica_.core().configuration().members()) {
     if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
   }
-  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(mark_row_of(step.id)); });
+  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(mark_row_of(step.id, fence_index)); });
   batches.propose_open();
   if (runner_.leads() && !batches.has_open()) return answer.encode();
   note_write();

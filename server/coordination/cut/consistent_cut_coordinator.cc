@@ -10,6 +10,7 @@
 #include "server/commands/key_access.h"
 #include "server/coordination/cut/key_pages.h"
 #include "server/ranges/ranges.h"
+#include "server/replica/replica.h"
 #include "server/routing/range_router.h"
 
 namespace cairn::server {
@@ -20,8 +21,7 @@ constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
 constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
 
 std::string refusal_text(RangeId range, std::string_view reply) {
-  const std::string_view what = reply == kKeysTaken
-                                    ? "is held by a transaction, or its leader lags behind the system range"
+  const std::string_view what = reply == kKeysTaken   ? "is held by a transaction"
                                 : reply == kLocksLost ? "could not hold its writes"
                                 : reply == kReshaped  ? "has split or merged"
                                                       : "has no leader";
@@ -95,7 +95,9 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     const std::string id = cut_step_id(cuts_.node_.identity.node, cut_.id);
     std::string hold;
     put_varint(hold, plan_.hold);
-    if (&spec == &kMarkStep && has_fence(range)) put_varint(hold, 1);
+    if (const Replica* system = cuts_.ranges_.find(kSystemRange);
+        &spec == &kMarkStep && system != nullptr && has_fence(range))
+      put_varint(hold, system->applied().value);
     const std::string_view argv[] = {spec.name, {}, id, token, hold};
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }

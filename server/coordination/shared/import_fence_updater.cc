@@ -10,10 +10,40 @@ namespace cairn::server {
 
 uint64_t ImportFenceUpdater::import_for(const Replica& replica) const {
   const uint64_t import = node_.directory.import_of(replica.keyspace());
+  if (const auto rumor = rumored_.find(replica.keyspace()); rumor != rumored_.end() && !has_applied(rumor->second))
+    return kUnconfirmedImport;
   const auto confirmed = confirmed_.find(replica.range());
   const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
   // The row steps of a convergent replica bring no import. Their coordinator asks leased_import().
   return import == 0 || is_confirmed || replica.convergent() ? import : kUnconfirmedImport;
+}
+
+bool ImportFenceUpdater::has_applied(LogIndex system_index) const {
+  const Replica* system = ranges_.find(kSystemRange);
+  return system != nullptr && node_.directory_loaded && system->applied() >= system_index;
+}
+
+void ImportFenceUpdater::update(Replica& replica) const {
+  replica.set_retention({replica.retention().ms, import_for(replica), replica.retention().cache});
+}
+
+void ImportFenceUpdater::update_replicas(KeyspaceId keyspace) {
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (range != kSystemRange && replica->keyspace() == keyspace) update(*replica);
+  }
+}
+
+void ImportFenceUpdater::heard_of_fence(Replica& replica, LogIndex system_index) {
+  if (has_applied(system_index) || rumored_[replica.keyspace()] >= system_index) return update(replica);
+  rumored_[replica.keyspace()] = system_index;
+  update_replicas(replica.keyspace());
+}
+
+void ImportFenceUpdater::tick() {
+  std::erase_if(rumored_, [this](const auto& rumor) {
+    if (has_applied(rumor.second)) update_replicas(rumor.first);
+    return has_applied(rumor.second);
+  });
 }
 
 void ImportFenceUpdater::confirm_leaders() {
@@ -32,7 +62,7 @@ void ImportFenceUpdater::confirm_leaders() {
       Replica* replica = ranges_.find(range);
       if (replica == nullptr) continue;
       confirmed_[range] = term;
-      replica->set_retention({replica->retention().ms, import_for(*replica), replica->retention().cache});
+      update(*replica);
     }
   });
 }

@@ -23,12 +23,21 @@ class ImportFenceUpdater : DataPlanePart {
   uint64_t import_for(const Replica& replica) const;
   // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
   void confirm_leaders();
+  // The log of this replica says that its keyspace had a fence at this index of the system range. If this node lags
+  // behind that, its replicas of the keyspace take no writes until it has caught up, as tick() finds out.
+  void heard_of_fence(Replica& replica, LogIndex system_index);
+  void tick();
   void forget(RangeId range) { confirmed_.erase(range); }
 
  private:
+  bool has_applied(LogIndex system_index) const;
+  void update(Replica& replica) const;
+  void update_replicas(KeyspaceId keyspace);
+
   Ranges& ranges_;
   SystemRowStore& shared_;
   std::map<RangeId, Term> confirmed_;
+  std::map<KeyspaceId, LogIndex> rumored_;  // The fences of which this node knows only from the logs of ranges.
   bool asking_ = false;
 };
 

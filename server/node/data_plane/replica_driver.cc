@@ -174,6 +174,10 @@ ConvergentRowSteps& ReplicaDriver::row_steps() { return store_.convergent().row_
 
 void ReplicaDriver::marked(Replica& replica, uint64_t cut) { coordination_.cut_images().marked(replica, cut); }
 
+void ReplicaDriver::heard_of_fence(Replica& replica, LogIndex system_index) {
+  coordination_.system_rows().import_watch().heard_of_fence(replica, system_index);
+}
+
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
                           const storage::AppliedPosition& at) {
   store_.splits_and_merges().split(replica, order, at);

@@ -127,6 +127,8 @@ class ReplicaHost {
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
   virtual void marked(Replica& replica, uint64_t cut) = 0;
+  // Reports that the replica's keyspace followed an import or a restore at this index of the system range.
+  virtual void heard_of_fence(Replica& replica, LogIndex system_index) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   // Passes the request of an operator to the leader of the system range on this node.

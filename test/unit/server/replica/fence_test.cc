@@ -3,6 +3,7 @@
 
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/wire/requests.h"
+#include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "test/support/node_cluster.h"
@@ -134,6 +135,29 @@ TEST_CASE_METHOD(FencedCluster, "a fence is known to every leader when a cut beh
   origin.node->data_plane().cuts().take([&](Result<Cut> taken) { cut = std::move(taken); });
   REQUIRE(h.run_until([&] { return cut && *cut; }));
   CHECK_THAT(ask(client(lagging), {"SET", key, "1"}), Catch::StartsWith("-READONLY"));
+}
+
+TEST_CASE_METHOD(FencedCluster, "a node that lags behind the system range learns of a fence from a range's log") {
+  const auto leads_system = [](test::HarnessNode* node) { return node->node->replicas().at(kSystemRange)->leads(); };
+  std::ranges::partition(nodes, leads_system);
+  test::HarnessNode &first = *nodes[0], &lagging = *nodes[1], &origin = *nodes[2];
+  std::string key = "k";
+  while (&leader_of(key) != &origin) key += "k";
+  const Replica& follower =
+      *lagging.node->replicas().at(origin.node->directory().range_map().find({{}, sharding::key_slot(key)}));
+  h.cut.insert({first.options.addresses.peer, lagging.options.addresses.peer});
+  Session& owner = client(origin);
+  REQUIRE(ask(owner, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
+  std::optional<Result<Cut>> cut;
+  origin.node->data_plane().cuts().take([&](Result<Cut> taken) { cut = std::move(taken); });
+  REQUIRE(h.run_until([&] { return cut && *cut; }));
+  h.run_for(50 * kMillisecond);
+  REQUIRE((lagging.node->directory().imports().empty() && !follower.leads()));
+  CHECK(follower.retention().import == kUnconfirmedImport);
+
+  REQUIRE(ask(owner, {"CAIRN.IMPORT", "END", "id"}) == "+OK\r\n");
+  h.cut.clear();
+  CHECK(h.run_until([&] { return follower.retention().import == 0; }));
 }
 
 }  // namespace
