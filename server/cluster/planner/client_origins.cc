@@ -13,9 +13,6 @@ constexpr double kShareToWin = 0.6, kShareToStay = 0.5, kShareAtAnyTime = 0.75, 
 // A share is clear if it lies so many standard deviations beyond its limit. So no source wins with under 24 commands.
 constexpr double kDeviations = 4, kDeviationsOfHalves = 3;
 constexpr double kGrowthOfChange = 4, kCommandsOfChange = 16;
-// Cluster clients have a few commands forwarded too, such as those of a borrowed slot. These must not draw a leader.
-// So a range is one of cluster clients alone if they send so many times as much as all others.
-constexpr double kNegligibleToWin = 50, kNegligibleToStay = 200;
 
 template <class Counts>
 double sum_of_counts(const Counts& counts) {
@@ -143,11 +140,11 @@ void ClientOrigins::add(const Period& period) {
     by_node[share.node] += share.commands;
     by_zone[share.zone] += share.commands;
   }
-  const bool is_followed = node().value != 0 || !zone().empty();
-  if (sum_of_counts(by_node) * (is_followed ? kNegligibleToStay : kNegligibleToWin) <
-      static_cast<double>(period.by_map)) {
-    by_node = {{NodeId{}, period.by_map}};
-    by_zone = {{"", period.by_map}};
+  // Cluster clients go where the leader is, so they draw it nowhere. They count for the sum all the same. Otherwise one
+  // plain client beside them, such as the reader of a feed, would draw the leader away from all of them.
+  if (period.by_map != 0) {
+    by_node[NodeId{}] += period.by_map;
+    by_zone[""] += period.by_map;
   }
   nodes_.add(std::move(by_node));
   zones_.add(std::move(by_zone));

@@ -55,11 +55,15 @@ TEST_CASE("a light load needs more periods, and an idle range keeps its node for
   CHECK(origins.after(2, 0, 3) == 2);
 }
 
-TEST_CASE("cluster clients count for no node, and their few forwarded commands draw no leader", "[origins]") {
+TEST_CASE("cluster clients count for no node, and a minority of other clients draws no leader", "[origins]") {
   WatchedOrigins origins;
   CHECK(origins.after(50, 10, 0, 0, 10'000) == 0);
-  CHECK(origins.after(16, 0, 500, 0, 10'000) == 2);
-  CHECK(origins.after(50, 0, 100, 0, 10'000) == 2);
+  // The reader of a feed may send a few commands, or one for each write.
+  for (const uint64_t commands : {250, 10'000}) {
+    CHECK(origins.after(50, 0, 0, commands, 10'000) == 0);
+    CHECK(origins.zone().empty());
+  }
+  CHECK(origins.after(16, 0, 30'000, 0, 10'000) == 2);
   CHECK(origins.after(4, 0, 0, 0, 10'000) == 0);
 }
 
