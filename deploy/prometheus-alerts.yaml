@@ -69,7 +69,7 @@ groups:
         for: 15s
         labels: {severity: warning}
         annotations:
-          summary: "Changes wait for the stream of a feed, and a queue above 64 MiB is dropped"
+          summary: "Changes wait for the stream of a feed, and if it is broken, a queue above 64 MiB is dropped"
           action: "`cairnd status` names the keyspace and the error."
       - alert: CairnFeedGap
         expr: max by (job) (cairn_status_messages{name="feed_gap"}) > 0

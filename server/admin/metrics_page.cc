@@ -62,7 +62,8 @@ void add_feeds(MetricsText& page, const NodeAdmin& node) {
   for (const HealthReport::Feed& feed : feeds) {
     page.gauge("cairn_feed_lag_seconds", "Age of the oldest change that waits for the stream of a feed, in any range.",
                number(feed.lag_ms) / 1000, label("keyspace", feed.keyspace));
-    page.gauge("cairn_feed_queue_bytes", "Size of the largest queue of a feed. One above 64 MiB is dropped for a gap.",
+    page.gauge("cairn_feed_queue_bytes",
+               "Size of the largest queue of a feed. Above 64 MiB it is dropped if the stream is broken.",
                number(feed.bytes), label("keyspace", feed.keyspace));
   }
 }
@@ -274,7 +275,8 @@ void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_keys_expired_total", "Keys that had expired and were deleted.", replica.lookups.expired);
   page.counter("cairn_row_fetches_total", "Evaluations that had to wait for rows from disk.", replica.row_fetches);
   page.counter("cairn_chunk_bytes_total", "Bytes of long strings proposed in chunks.", replica.chunk_bytes);
-  page.counter("cairn_writes_held_total", "Writes that had to wait because flushes lagged.", replica.writes_held);
+  page.counter("cairn_writes_held_total", "Writes that had to wait because flushes, eviction or a feed lagged.",
+               replica.writes_held);
   page.counter("cairn_writes_behind_total",
                "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
   page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", facts.own.messages);

@@ -89,7 +89,8 @@ const CommandSpec* find_any_command(std::string_view name) {
                                           &indexing::kDeletePageCommand,  &indexing::kTermOwnersCommand,
                                           &indexing::kIndexStatusCommand, &indexing::kIndexPassCommand,
                                           &indexing::kIndexDrainCommand,  &indexing::kQueryRanksCommand};
-  static constexpr std::array kOfFeeds{&feeds::kTakeCommand, &feeds::kAppendCommand, &feeds::kTendCommand};
+  static constexpr std::array kOfFeeds{&feeds::kTakeCommand, &feeds::kAppendCommand, &feeds::kTendCommand,
+                                       &feeds::kEndCommand};
   if (!is_internal(name)) return find_command(name);
   using Family = std::span<const CommandSpec* const>;
   for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfRanges, kOfKeys,

@@ -138,6 +138,8 @@ enum CommandFlag : uint64_t {
   kAuditsFirst = 1ULL << 49,
   kAuditsEveryOther = 1ULL << 50,
   kAuditsAll = 1ULL << 51,
+  // The cluster runs it for itself and for no client, so it does not count as load when ranges and leaders are placed.
+  kUpkeep = 1ULL << 55,
   // The policies LRU and LFU count a command as a use of its keys, unless one of these says otherwise.
   kKeepsIdle = 1ULL << 60,    // It is no use of its keys.
   kTouches = 1ULL << 61,      // It is a use in spite of CLIENT NO-TOUCH.

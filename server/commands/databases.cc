@@ -6,11 +6,11 @@
 
 #include "base/codec.h"
 #include "server/commands/arguments.h"
+#include "server/commands/events.h"
 #include "server/commands/eviction.h"
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
-#include "server/commands/rows/feed.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
 #include "sharding/range_descriptor.h"
@@ -19,10 +19,6 @@ namespace cairn::server {
 
 bool has_databases(const sharding::RangeDescriptor& range) { return range.whole && is_default(range.keyspace_id); }
 bool has_databases(const EvalContext& ctx) { return ctx.rows.range != nullptr && has_databases(*ctx.rows.range); }
-
-bool has_feed(const EvalContext& ctx) {
-  return ctx.rows.range != nullptr && Feed::decode(ctx.rows.range->feed).is_on();
-}
 
 uint32_t number_of(const EvalContext& ctx) {
   return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
@@ -57,6 +53,15 @@ EvalStatus evaluate_following(EvalContext& ctx, const CommandSpec& spec, Argv ar
   const bool undone = status == EvalStatus::kDone && !ctx.rows.importing && ctx.rows.written().count != before;
   return undone ? EvalStatus::kRefused : status;
 }
+
+// A transaction across ranges needs no such care, because it sends a share for events alone.
+EvalStatus evaluate_with_feed(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+  const size_t before = ctx.rows.written().count;
+  const EvalStatus status = spec.evaluate(ctx, argv);
+  if (status == EvalStatus::kDone && !ctx.rows.across_ranges && ctx.rows.written().count == before)
+    force_entry_for_feed_events(ctx.rows);
+  return status;
+}
 }  // namespace
 
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
@@ -70,7 +75,8 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
   if (rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
-  return rows.import == 0 ? spec.evaluate(ctx, argv) : evaluate_following(ctx, spec, argv);
+  if (rows.import != 0) return evaluate_following(ctx, spec, argv);
+  return rows.range->feed.empty() ? spec.evaluate(ctx, argv) : evaluate_with_feed(ctx, spec, argv);
 }
 
 namespace {
@@ -121,17 +127,16 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (first == second) return answer_ok(ctx);
-  if (has_feed(ctx)) return fail(ctx, kHasFeed);
   if (std::min(first, second) == 0 && !ctx.rows.range->fenced.empty()) return fail(ctx, kSwapBesideRule);
   if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return fail(ctx, kSwapBesideIndex);
   std::swap(all->ids.at(first), all->ids.at(second));
+  send_feed_gap(ctx, "swap", false);
   return change_databases(ctx, *all, only_database(first) | only_database(second));
 }
 
 EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   if (!is_flush_mode(argv.subspan(1))) return fail(ctx, kSyntaxError);
   if (!has_databases(ctx)) return fail(ctx, kNoSuchDatabase);
-  if (has_feed(ctx)) return fail(ctx, kHasFeed);
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   if (all->next + 1 == kDatabaseOfDefault)
@@ -139,6 +144,8 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   std::string prefix;
   sharding::append_keyspace_prefix(prefix, ctx.keyspace);
   ctx.rows.remove_prefix(prefix);
+  // The rows of a feed lie under the id that database 0 had at first.
+  send_feed_gap(ctx, "flush", ctx.keyspace == ctx.rows.range->keyspace_id);
   all->ids.at(ctx.database).value = kDatabaseOfDefault | all->next++;
   return change_databases(ctx, *all, only_database(ctx.database));
 }

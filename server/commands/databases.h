@@ -26,7 +26,6 @@ inline constexpr std::string_view kFenced =
 
 bool has_databases(const sharding::RangeDescriptor& range);
 bool has_databases(const EvalContext& ctx);
-bool has_feed(const EvalContext& ctx);  // Then no command may empty or swap a database, for that has no events.
 // The database number, as SELECT takes it, in which the evaluation runs.
 uint32_t number_of(const EvalContext& ctx);
 

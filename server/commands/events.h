@@ -32,6 +32,13 @@ std::string event_classes_text(uint32_t classes);                       // Retur
 // Returns what RowView::events needs for the feed of a range. Requires: the range has had one.
 uint32_t classes_for_feed(const sharding::RangeDescriptor& range);
 void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key);
+// Sends an event to the feed alone. That is for a change of which Redis sends no notification.
+void send_feed_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key);
+// Tells the feed, if there is one, that keys have changed without events. `erases_queue`: its own rows have gone too.
+void send_feed_gap(EvalContext& ctx, std::string_view reason, bool erases_queue);
+// Events enter the queue with the log entry of their command. If a command has events and no effects, as a SET whose
+// expiry has passed, this gives it an effect that changes nothing.
+void force_entry_for_feed_events(RowView& rows);
 
 // Whether one of these classes is on, and somebody may listen or a feed needs it.
 inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.rows.events & classes) != 0; }

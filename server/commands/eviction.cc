@@ -59,7 +59,7 @@ EvalStatus evict_keys(EvalContext& ctx, Argv argv) {
 }
 
 constexpr CommandSpec evict_command() {
-  CommandSpec spec = internal_command("\001EVICT", -3, kWrite | kForRange, &evict_keys, true);
+  CommandSpec spec = internal_command("\001EVICT", -3, kWrite | kForRange | kUpkeep, &evict_keys, true);
   spec.first_key = 2;
   return spec;
 }

@@ -68,7 +68,7 @@ EvalStatus expire_due(EvalContext& ctx, Argv argv) {
 
 }  // namespace
 
-const CommandSpec kExpireDueCommand = internal_command("\001EXPIREDUE", -2, kWrite, &expire_due, true);
+const CommandSpec kExpireDueCommand = internal_command("\001EXPIREDUE", -2, kWrite | kUpkeep, &expire_due, true);
 const CommandSpec kMemoryUsageCommand = internal_command("\x01MEMORY", 2, kReadOnly, &evaluate_memory_usage, true);
 const CommandSpec kSlotKeysCommand =
     internal_command("\x01SLOTKEYS", 2, kReadOnly | kForOneReplica, &evaluate_slot_keys);

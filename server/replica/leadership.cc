@@ -32,12 +32,23 @@ bool Leadership::directs() const {
 // A transfer that is put off is tried again at the end of each turn. Until then the replica takes no commands.
 void Leadership::step(const consensus::Input& input) {
   if (const auto* transfer = std::get_if<consensus::Transfer>(&input)) {
+    const bool may_go = prepare_feed_for_transfer();
     batches().propose_open();  // afterwards it would be refused
     if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
-    transfer_ = replica_.loop.now() < transfer_by_ && gate_.awaits_copies() ? std::optional(*transfer) : std::nullopt;
-    if (transfer_) return;
+    const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_copies());
+    transfer_ = waits ? std::optional(*transfer) : std::nullopt;
+    if (transfer_ || (!may_go && replica_.feed.succession.is_unsettled)) return;
   }
   replica_.log.step(input);
+}
+
+// The successor writes no gap for a transfer. So a leader that may still owe one for the failover before must not hand
+// over yet. A range that is closed has committed all its writes, and may propose nothing more.
+bool Leadership::prepare_feed_for_transfer() {
+  if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
+  if (!directs()) return !replica_.feed.succession.is_unsettled;
+  runner_->begin_turn();
+  return batches().feed().prepare(true);
 }
 
 void Leadership::end_turn(bool gather) {
@@ -52,7 +63,7 @@ void Leadership::tick() {
   given_up_.clear();
   (void)applier_.intents();
   runner_->participant().tick();
-  if (gate_.watchful() && (gate_.holds_writes() || transfer_)) {
+  if (transfer_ || (gate_.watchful() && gate_.holds_writes())) {
     gate_.expire();
     replica_.touch();
   }

@@ -41,6 +41,7 @@ class Leadership {
 
  private:
   void move_on();
+  bool prepare_feed_for_transfer();  // False: the transfer has to wait.
   void prepare_split();
   void close_and_propose(const ShapeEntry& entry);
   void propose_shape(const ShapeEntry& entry);

@@ -76,6 +76,7 @@ void Replica::receive(NodeId from, consensus::Message message) {
     leadership_->gate().note_in_memory(from, said->index);
     state_.touch();
   } else if (!applier_.installing()) {  // what is lost is sent again
+    if (const auto* asked = std::get_if<consensus::TimeoutNow>(&message)) state_.feed.succession.asked_in = asked->term;
     log_.step(consensus::Received{from, std::move(message)});
   }
 }
@@ -128,10 +129,28 @@ void Replica::read_ready(const consensus::ReadReady& ready) {
   if (ready.ok && leadership_) leadership_->batches().round_done(ready.id);
 }
 
+namespace {
+// A leader serves only once its first entry is committed. So the log of a new range, after a split or a merge, has had
+// no leader that served if it has at most the first entry of this term.
+void note_succession(ReplicaState& replica) {
+  const consensus::ReplicatedLog& core = replica.core();
+  const LogIndex first = replica.shape.begins_at.next();
+  const consensus::Entry* entry = core.last_index() == first ? core.held_entry(first) : nullptr;
+  const bool is_first_leader = core.last_index() < first || (entry != nullptr && entry->term == core.term());
+  Succession& succession = replica.feed.succession;
+  succession.was_asked = std::exchange(succession.asked_in, {}).value != 0;
+  succession.is_unsettled = !is_first_leader;
+}
+}  // namespace
+
 void Replica::core_changed() {
   const bool leader = core().role() == consensus::Role::kLeader;
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
+  if (Term& asked_in = state_.feed.succession.asked_in;
+      !leader && core().leader().value != 0 && core().term() > asked_in)
+    asked_in = {};  // Another replica has taken over.
   if (leader && !leadership_ && !abandoned_) {
+    note_succession(state_);
     leadership_ = std::make_unique<Leadership>(state_, applier_, log_.rule());
     if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportFenceUpdater
     state_.uses.begin_leading();

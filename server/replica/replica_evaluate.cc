@@ -42,6 +42,7 @@ void CommandRunner::begin_turn() {
     if (replica_.range.value != 0)
       replica_.host.send_notices(replica_.range, {}, {{.kind = Notice::Kind::kAllChanged}});
     if (replica_.convergent()) replica_.host.row_steps().begins(replica_.self);
+    if (replica_.shape.feed.empty()) replica_.feed.succession.is_unsettled = false;
     participant_.begin();
   }
   if (replica_.shape.index_version != 0 && std::exchange(maintained_, index_state()) != index_state())
@@ -156,7 +157,8 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   if (is_internal(call.spec->name) || call.spec->place == CommandPlace::kEverywhere) {
     if (const auto replied = execute_inner(call, reply)) return *replied;
   }
-  if (!is_transaction_step(*call.spec)) {  // The origin of a transaction counts it, once.
+  // The origin of a transaction counts it, once.
+  if (!is_transaction_step(*call.spec) && (call.spec->flags & kUpkeep) == 0) {
     if (replica_.load.count(call.place.slot) && is_ordered(replica_.shape.keyspace_id))
       replica_.load.note_key(ordering_key(call));
     if ((call.spec->flags & kWrite) != 0) replica_.load.count_write();
@@ -179,10 +181,9 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   if (participant_.write_holder() != 0) leadership_.blocking().withdraw_early(call);
   WaitingCommand* waiting = enqueue(call, reply);
   if (waiting == nullptr) return true;
+  const char* const pace = batches_.feed().holds_writes() ? "the feed to catch up" : "a flush";
   if (!detached && !locked)
-    replica_.trace_wait(call.target, behind      ? "room in the log"
-                                     : hold_back ? "a flush"
-                                                 : "an earlier command on its key");
+    replica_.trace_wait(call.target, behind ? "room in the log" : hold_back ? pace : "an earlier command on its key");
   if (behind) {
     queues_.hold(*waiting, WaitsFor::kLog);
     replica_.metrics.writes_behind.add_owned();
@@ -395,6 +396,7 @@ bool CommandRunner::expire_due(size_t keys_max) {
       batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
     batches_.propose_time();
   if (due.empty()) return more;
+  if (batches_.feed().holds_upkeep()) return true;
   // Those of one database at a time.
   const KeyspaceId rows{get_big_u32(due.front().data())};
   const auto elsewhere = [&](const std::string& row_key) { return get_big_u32(row_key.data()) != rows.value; };

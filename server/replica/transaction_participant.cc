@@ -116,7 +116,8 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
     for (const auto& [id, decision] : decisions_) since = std::min(since, decision.since);
     return Obstacle{since};
   }
-  if (spec.place == CommandPlace::kHome) return std::nullopt;
+  // A transaction that wants the whole range waits for earlier writes, and those may be waiting for the feed.
+  if (spec.place == CommandPlace::kHome || &spec == &feeds::kTakeCommand) return std::nullopt;
   if (whole_is_wanted_before(waiting)) return Obstacle{};
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
     if (is_range_free(queues_, locks_, waiting)) return std::nullopt;

@@ -123,6 +123,8 @@ inline std::vector<std::string_view> plants() {
           "feed-split-forgets-queue",
           "feed-publishes-before-commit",
           "feed-follower-drops-due-key",
+          "feed-without-pace",
+          "feed-without-gap",
           "commit-old-term",
           "joint-one-majority",
           "learner-never-campaigns",

@@ -1,11 +1,15 @@
 #include "server/admin/routes/feed_choice.h"
 
+#include <fmt/format.h>
+
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
+#include "server/call/outcome.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/feed.h"
+#include "server/coordination/clients/admin_command_runner.h"
 #include "server/node/node_admin.h"
 
 namespace cairn::server {
@@ -46,6 +50,33 @@ std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& w
   }
   return Feed{.keep_ms = *keep_ms, .classes = *classes, .stream = stream, .prefix = prefix}.encode();
 }
+
+// The stream of a feed begins with a gap, and that of a feed which has ended has one as its last entry.
+bool is_of_application(std::string_view first_and_last) {
+  constexpr std::string_view kGapFields = "*4\r\n$5\r\nevent\r\n$3\r\ngap\r\n$6\r\nreason\r\n";
+  return first_and_last.starts_with("*1") && !first_and_last.contains(kGapFields);
+}
+
+// `done` gets what is lost if a feed takes over this stream, or nothing. A feed leaves a key of another type alone.
+void find_loss_of_takeover(NodeAdmin& node, const Feed& feed, const std::function<void(std::string)>& done) {
+  constexpr size_t kReplyBytesMax = 64U << 10U;
+  const std::string stream(feed.stream);
+  const std::string effect = fmt::format("the feed deletes the entries of {} that are older than {}",
+                                         sharding::quoted(stream), long_duration_text(feed.keep_ms));
+  const auto judge = [=](const Result<std::string>& replies) {
+    if (!replies || (replies->starts_with('-') && !replies->starts_with("-WRONGTYPE")))
+      return done(effect + ", and that key cannot be read now to see whether it has any");
+    done(is_of_application(*replies) ? "the stream has entries that no feed has written, and " + effect : "");
+  };
+  node.admin_commands().read(
+      0, {{"XRANGE", stream, "-", "+", "COUNT", "1"}, {"XREVRANGE", stream, "+", "-", "COUNT", "1"}}, kReplyBytesMax,
+      judge);
+}
+
+void add_loss(json& granted, const std::string& loss) {
+  const json before = granted.value("loss", json());
+  granted["loss"] = loss.empty() ? before : json(before.is_null() ? loss : before.get<std::string>() + "; " + loss);
+}
 }  // namespace
 
 json feed_json(const NodeAdmin& node, KeyspaceId keyspace) {
@@ -75,18 +106,21 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
         Problem{.status = 409, .detail = change.error().message, .hint = "Nothing was changed.", .field = "feed"}
             .reply());
   }
-  const bool drops =
-      before.is_on() && before.stream != Feed::decode(request.text).stream && feed_health(node, keyspace).lags;
+  const bool has_other_stream = before.stream != Feed::decode(request.text).stream;
+  const bool drops = before.is_on() && has_other_stream && feed_health(node, keyspace).lags;
   // The leader of an older build could not read the request, and below the level there is no feed to end.
   const bool sends = node.directory().level() >= kFeedsLevel;
   const AdminDone go_on = [=, &node, effect = change->events.front()](AdminReply rest) {
     if (rest.status != 200) return done(std::move(rest));
     if (dry_run) {
       json granted = json::parse(change_rest ? rest.body : grant_of("+" + effect + "\r\n", true, "/v1/keyspaces").body);
-      std::string loss = granted.value("loss", json()).is_null() ? "" : granted.at("loss").get<std::string>();
-      if (drops) loss += std::string(loss.empty() ? "" : "; ") + "the changes that wait for the stream are dropped";
-      granted["loss"] = loss.empty() ? json() : json(loss);
-      return done(json_reply(granted));
+      add_loss(granted, drops ? "the changes that wait for the stream are dropped" : "");
+      const Feed feed = Feed::decode(request.text);
+      if (!has_other_stream || feed.stream.empty()) return done(json_reply(granted));
+      return find_loss_of_takeover(node, feed, [granted, done](const std::string& loss) mutable {
+        add_loss(granted, loss);
+        done(json_reply(granted));
+      });
     }
     if (!sends) return done(answer());
     node.request(request, false, [=, &node](const std::string& reply) {

@@ -48,7 +48,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
       {{"--prefix", "PREFIX", "keys that begin so belong to it; may be repeated", false, true}, "/prefixes"}};
   if (!of_new) {
     options.insert(options.end(),
-                   {{{"--feed", "KEY|off", "the stream that gets its changes"}, "/feed/stream"},
+                   {{{"--feed", "KEY|off", "the stream that gets its changes, and is trimmed"}, "/feed/stream"},
                     {{"--feed-events", "CLASSES|default", "of the feed, such as g$hx (A: all)"}, "/feed/events"},
                     {{"--feed-prefix", "PREFIX", "the feed has only keys that begin so"}, "/feed/prefix"},
                     {{"--feed-keep", "TIME|default", "how long entries stay in the stream (1d)"}, "/feed/keep"}});

@@ -11,6 +11,8 @@
 
 namespace cairn::server {
 namespace {
+constexpr size_t kEndedFeedsMax = 4;
+
 std::string keyspace_name(const Directory& directory, KeyspaceId id) {
   return is_default(id) ? "default" : directory.keyspace(id).name;
 }
@@ -53,6 +55,18 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
   return found;
 }
 
+// Returns Feed::ended for the time after `before`, which ends now. The streams of earlier feeds may not have been told
+// yet, so a few of them stay in the list.
+std::string with_ended(const Feed& before, uint32_t level) {
+  if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
+  std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);
+  if (all.size() == kEndedFeedsMax) all.erase(all.begin());
+  all.push_back({before.id, before.keyspace, before.stream});
+  std::string bytes;
+  for (const EndedFeed& feed : all) feed.encode(bytes);
+  return bytes;
+}
+
 std::string objection_to_feed(const Directory& directory, KeyspaceId source, const Feed& feed) {
   constexpr uint32_t kNoChanges = kOnKeyspaceChannel | kOnEventChannel | kNewKeyEvent | kKeyMissEvent;
   if (std::max(feed.stream.size(), feed.prefix.size()) > kFeedNameBytesMax)
@@ -84,10 +98,11 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
   if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   const Feed before = Feed::decode(directory.feed(id));
   Feed feed = Feed::decode(request.text);
+  const std::string ended = with_ended(before, directory.level());
   DirectoryChange change;
   if (feed.stream.empty()) {
     change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
-    if (before.is_on()) change.feeds[id] = Feed{next_feed_version(facts)}.encode();
+    if (before.is_on()) change.feeds[id] = Feed{.version = next_feed_version(facts), .ended = ended}.encode();
     return change;
   }
   if (directory.level() < kFeedsLevel) {
@@ -103,6 +118,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
   feed.version = next_feed_version(facts);
   feed.id = goes_on ? before.id : feed.version;
   feed.history = goes_on ? before.history : history_of(*directory.cluster());
+  feed.ended = goes_on ? before.ended : ended;
   change.feeds[id] = feed.encode();
   change.events = {fmt::format("the changes of keyspace {} go to the stream {} in keyspace {}",
                                keyspace_name(directory, id), sharding::quoted(feed.stream),

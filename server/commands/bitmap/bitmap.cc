@@ -391,7 +391,11 @@ EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> op
   } else if (const Answered answered = ends(chunks->write())) {
     return *answered;
   }
-  if (most != FieldResult::kNotWritten) notify(ctx, kStringEvent, "setbit", key.user_key());
+  if (most != FieldResult::kNotWritten) {
+    notify(ctx, kStringEvent, "setbit", key.user_key());
+  } else {  // OVERFLOW FAIL has refused every field, but the string was created or has grown.
+    send_feed_event(ctx, kStringEvent, "setbit", key.user_key());
+  }
   return EvalStatus::kDone;
 }
 

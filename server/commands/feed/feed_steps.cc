@@ -13,7 +13,7 @@
 namespace cairn::server::feeds {
 namespace {
 constexpr char kRowFormat = 'Q';  // No meta row and no TokenRow begins with it.
-constexpr uint64_t kPageRowsMax = 1024, kPageBytes = 48U << 10U, kTrimmedAtOnce = 4096;
+constexpr uint64_t kPageRowsMax = 8192, kTrimmedAtOnce = 4096;
 // A queue's mark outlives its entries by so long, for a range that was away with rows that it had published.
 constexpr uint64_t kMarkLifeMs = uint64_t{30} * 24 * 60 * 60 * 1000;
 constexpr std::string_view kGapEvent = "gap";
@@ -36,7 +36,7 @@ std::string numbered_row(std::string prefix, uint64_t number) {
 EvalStatus take_page(EvalContext& ctx, Argv argv) {
   Decoder in(argv[2]);
   const uint64_t feed = in.varint(), generation = in.varint(), after = in.varint();
-  if (!in.ok()) return fail(ctx, kMalformedBatch);
+  if (!in.ok() || ctx.rows.leader == nullptr) return fail(ctx, kMalformedBatch);
   const std::string prefix = queue_rows(ctx.rows.range->keyspace_id, feed, {generation, std::string(argv[1])});
   std::string rows(1, '\0');
   const auto take = [&](std::string_view row_key, std::string_view value) {
@@ -44,16 +44,18 @@ EvalStatus take_page(EvalContext& ctx, Argv argv) {
     put_bytes(rows, value);
     return true;
   };
-  const storage::RowPage page{
-      .prefix = prefix, .start_after = numbered_row(prefix, after), .rows_max = kPageRowsMax, .bytes_max = kPageBytes};
+  const storage::RowPage page{.prefix = prefix,
+                              .start_after = numbered_row(prefix, after),
+                              .rows_max = kPageRowsMax,
+                              .bytes_max = ctx.rows.feed_page_bytes};
   RowView::PageEnd end;
-  if (ctx.rows.page(page, take, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+  if (ctx.rows.leader->applied_page(page, take, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   rows.front() = end.complete ? 1 : 0;
   while (in.ok() && !in.at_end()) ctx.rows.remove(numbered_row(prefix, in.varint()));
   return answer(ctx, std::optional<std::string_view>(rows));
 }
 
-// One evaluation of kAppendCommand or kTendCommand.
+// One evaluation of kAppendCommand, kTendCommand or kEndCommand.
 class StreamKeeper {
  public:
   explicit StreamKeeper(Call& call) : call_(call), rows_(call.ctx.rows), stream_(call, call.argv[1]) {
@@ -67,8 +69,9 @@ class StreamKeeper {
     const auto page = Page::decode(call_.argv[3]);
     if (!page || page->rows.empty()) return call_.refuse(kMalformedBatch);
     if (rows_.cache.full) return call_.refuse(kOutOfMemory);
-    const std::string mark_key = numbered_row(numbered_row(mark(FeedRow::kQueueMark), delivery_.feed),
-                                              delivery_.queue.generation) += delivery_.queue.anchor;
+    const std::string marks = rows_beside(call_.ctx.keyspace, call_.argv[1], FeedRow::kQueueMark);
+    const std::string mark_key = numbered_row(numbered_row(marks, delivery_.feed), delivery_.queue.generation) +=
+        delivery_.queue.anchor;
     const uint64_t reached = TokenRow::decode(read(mark_key)).value_or(TokenRow()).fingerprint;
     if (!open()) return;
     for (const Page::Row& row : page->rows) {
@@ -84,19 +87,41 @@ class StreamKeeper {
     call_.count(0);
   }
 
-  // The newest entry stays, so a reader that has it can tell that it has missed nothing.
+  // The last of the old entries stays, and becomes a gap. So exactly those readers and groups meet a gap who have not
+  // had that entry. The newest entry is never old, so a reader that has it can tell that it has missed nothing.
   void tend() {
     if (!open()) return;
     const uint64_t now_ms = rows_.now_ms() / 1000 * 1000, most = std::min(kTrimmedAtOnce + 1, stream_.size());
     const StreamId oldest_kept{now_ms - std::min(now_ms, delivery_.keep_ms), 0};
-    const uint64_t count = most > 1 ? stream_.count_below(oldest_kept, most - 1) : 0;
-    if (count > 0 && call_.ok()) stream_.trim(count);
-    close(count > 0);
-    call_.count(count == kTrimmedAtOnce ? 1 : 0);
+    const uint64_t old = most > 1 ? stream_.count_below(oldest_kept, most - 1) : 0;
+    if (old > 1 && call_.ok()) stream_.trim(old - 1);
+    const bool rewrites = old > 0 && call_.ok() && !is_gap(stream_.first_id());
+    if (rewrites)
+      stream_.rewrite(stream_.first_id(), std::to_array<std::string_view>({"event", kGapEvent, "reason", "trimmed"}));
+    close(old > 1 || rewrites);
+    call_.count(old == kTrimmedAtOnce ? 1 : 0);
+  }
+
+  // Every new leader repeats this, perhaps long after the key has got another use. So it touches only a stream whose
+  // mark is that of the feed. No feed has the next id, because the change that ends a feed takes a version too.
+  void end() {
+    const StreamMark mark = read_mark();
+    if (!call_.ok()) return;
+    if (mark.feed == delivery_.feed) {
+      added_before_ = stream_.added;
+      if (stream_.exists() && !stream_.rows.wrong_type() && has_ids_left()) add(kGapEvent, "off", 0);
+      close(false);
+      write_mark(delivery_.feed + 1);
+    }
+    call_.count(0);
   }
 
  private:
-  std::string mark(FeedRow kind) const { return rows_beside(call_.ctx.keyspace, call_.argv[1], kind); }
+  // It says which feed has last written to the stream, and how far the stream had got by then.
+  struct StreamMark {
+    uint64_t feed = 0, added = 0;
+    StreamId last_id = {};  // It is stored from kFeedGapsLevel on.
+  };
 
   std::string_view read(const std::string& row_key) {
     const RowResult row = rows_.get(row_key);
@@ -104,25 +129,53 @@ class StreamKeeper {
     return row.value;
   }
 
-  // The stream's mark says which feed has last written to it, and how many entries it had got by then.
+  // The mark stays where it is when SWAPDB moves the stream. Otherwise it would come back with an old copy of the
+  // stream, and would vouch for it.
+  std::string mark_row() const {
+    const KeyspaceId keyspace = rows_.level >= kFeedGapsLevel ? rows_.range->keyspace_id : call_.ctx.keyspace;
+    return rows_beside(keyspace, call_.argv[1], FeedRow::kStreamMark);
+  }
+
+  StreamMark read_mark() {
+    Decoder in(read(mark_row()));
+    (void)in.u8();
+    StreamMark mark{in.u64(), in.u64()};
+    if (in.ok() && !in.at_end()) mark.last_id = get_id(in);
+    return mark;
+  }
+
+  void write_mark(uint64_t feed) {
+    std::string row(1, kRowFormat);
+    for (const uint64_t number : {feed, stream_.added}) put_u64(row, number);
+    if (rows_.level >= kFeedGapsLevel) put_id(row, stream_.last_id());
+    rows_.put(mark_row(), row);
+  }
+
+  bool has_ids_left() const { return stream_.last_id().ms != kHighestId.ms; }
+
+  bool is_gap(StreamId id) {
+    Decoder in(stream_.fields(id).value_or(""));
+    (void)in.varint();
+    return in.bytes() == "event" && in.bytes() == kGapEvent;
+  }
+
   // False: the command ends here.
   bool open() {
-    Decoder in(read(mark(FeedRow::kStreamMark)));
-    (void)in.u8();
-    const uint64_t feed = in.u64(), added = in.u64();
+    const StreamMark mark = read_mark();
     if (!stream_.usable() || !call_.ok()) return false;
-    if (feed > delivery_.feed) return call_.reject("ERR the stream belongs to a newer feed");
-    if (stream_.last_id().ms == kHighestId.ms) return call_.reject("ERR the stream has no ids left");
+    if (mark.feed > delivery_.feed) return call_.reject("ERR the feed has ended, or the stream belongs to a newer one");
+    if (!has_ids_left()) return call_.reject("ERR the stream has no ids left");
     added_before_ = stream_.added;
+    const bool is_own = mark.feed == delivery_.feed;
     // A reader scans when it meets the first gap, so that gap waits until no change can pass the feed.
-    has_begun_ = feed == delivery_.feed || delivery_.is_everywhere;
-    if (has_begun_ && feed != delivery_.feed) add(kGapEvent, "start", 0);
-    if (feed == delivery_.feed && added_before_ < added) add(kGapEvent, "deleted", 0);
+    has_begun_ = is_own || delivery_.is_everywhere;
+    if (has_begun_ && !is_own) add(kGapEvent, "start", 0);
+    if (is_own && (added_before_ < mark.added || stream_.last_id() < mark.last_id)) add(kGapEvent, "deleted", 0);
     return true;
   }
 
   void add(std::string_view event, std::string_view key, uint8_t database) {
-    const std::string number = std::to_string(database);
+    const std::string number = database != 0 ? std::to_string(database) : std::string();
     const std::array<std::string_view, 6> fields{"event", event, event == kGapEvent ? "reason" : "key",
                                                  key,     "db",  number};
     stream_.append(std::max(stream_.last_id().next(), StreamId{rows_.now_ms(), 0}),
@@ -135,10 +188,7 @@ class StreamKeeper {
     stream_.save();
     if (grown) stream_.rows.announce("xadd");
     if (trimmed) stream_.rows.announce("xtrim");
-    if (!grown || !has_begun_) return;
-    std::string row(1, kRowFormat);
-    for (const uint64_t number : {delivery_.feed, stream_.added}) put_u64(row, number);
-    rows_.put(mark(FeedRow::kStreamMark), row);
+    if (grown && has_begun_) write_mark(delivery_.feed);
   }
 
   Call& call_;
@@ -151,9 +201,10 @@ class StreamKeeper {
 
 void append_page(Call& call) { StreamKeeper(call).append(); }
 void tend_stream(Call& call) { StreamKeeper(call).tend(); }
+void end_stream(Call& call) { StreamKeeper(call).end(); }
 
 constexpr CommandSpec stream_command(std::string_view name, uint64_t flags, EvaluateFn evaluate) {
-  CommandSpec spec = internal_command(name, 4, flags, evaluate, true);
+  CommandSpec spec = internal_command(name, 4, flags | kUpkeep, evaluate, true);
   spec.last_key = 1;
   return spec;
 }
@@ -186,6 +237,12 @@ void append_event(std::string& row, std::string_view event, std::string_view key
 
 void append_gap(std::string& row, std::string_view reason) { append_event(row, kGapEvent, reason, 0); }
 
+size_t Page::event_bytes() const {
+  size_t bytes = 0;
+  for (const Row& row : rows) bytes += row.events.size();
+  return bytes;
+}
+
 std::optional<Page> Page::decode(std::string_view bytes) {
   Decoder in(bytes);
   Page page{in.u8() != 0};
@@ -215,8 +272,9 @@ std::string Delivery::encode() const {
   return out;
 }
 
-const CommandSpec kTakeCommand = internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument, &take_page);
+const CommandSpec kTakeCommand = internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &take_page);
 const CommandSpec kAppendCommand = stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page>);
 const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&tend_stream>);
+const CommandSpec kEndCommand = stream_command("\001FEEDEND", kWrite, &with_call<&end_stream>);
 
 }  // namespace cairn::server::feeds

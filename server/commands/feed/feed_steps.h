@@ -37,6 +37,7 @@ struct Page {
   bool is_last = false;  // No row of the queue lies behind these.
   std::vector<Row> rows = {};
 
+  size_t event_bytes() const;
   static std::optional<Page> decode(std::string_view bytes);
 };
 
@@ -56,7 +57,11 @@ struct Delivery {
 // new to the feed, or has been deleted. kAppendCommand appends the rows that the stream has not had yet, so it may be
 // repeated or come late.
 extern const CommandSpec kAppendCommand;
-// Trims the stream by age, also on a full disk. It takes no rows, and replies 1 if there is more to trim.
+// Trims the stream by age, also on a full disk, and leaves a gap in the place of what it trims. It takes no rows, and
+// replies 1 if there is more to trim.
 extern const CommandSpec kTendCommand;
+// Appends the gap that says that the feed has ended, once. The stream refuses the feed's late pages from then on. The
+// arguments are those of kTendCommand. It exists from kFeedGapsLevel on.
+extern const CommandSpec kEndCommand;
 
 }  // namespace cairn::server::feeds

@@ -13,7 +13,6 @@
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/row_order.h"
 #include "server/commands/rows/chunk_versions.h"
-#include "server/commands/rows/feed.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/series/rules.h"
 #include "server/commands/session_commands.h"
@@ -239,8 +238,8 @@ EvalStatus evaluate_move(EvalContext& ctx, Argv argv) {
 }
 
 EvalStatus evaluate_flush(EvalContext& ctx, Argv) {
-  if (has_feed(ctx)) return fail(ctx, kHasFeed);
   ctx.rows.clear_all();
+  send_feed_gap(ctx, "flush", true);
   return answer_ok(ctx);
 }
 

@@ -108,6 +108,7 @@ void GlobalIndexWriter::claim(StoredDocument& document, const search::Definition
   }
 }
 
-const CommandSpec kPublishTermsCommand = internal_command("\x01TERMS", -2, kWrite | kDenyOom, &publish_terms, true);
+const CommandSpec kPublishTermsCommand =
+    internal_command("\x01TERMS", -2, kWrite | kDenyOom | kUpkeep, &publish_terms, true);
 
 }  // namespace cairn::server::indexing

@@ -248,9 +248,9 @@ void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered) 
   drop_at(ordered.last_slot + 1, ordered.last_slot);
 }
 
-const CommandSpec kIndexPassCommand = internal_command("\x01INDEXPASS", -2, kWrite | kDenyOom | kForRange,
+const CommandSpec kIndexPassCommand = internal_command("\x01INDEXPASS", -2, kWrite | kDenyOom | kForRange | kUpkeep,
                                                        &IndexMaintainer::evaluate<&IndexMaintainer::pass>);
-const CommandSpec kIndexDrainCommand = internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange,
+const CommandSpec kIndexDrainCommand = internal_command("\x01INDEXDRAIN", 2, kWrite | kDenyOom | kForRange | kUpkeep,
                                                         &IndexMaintainer::evaluate<&IndexMaintainer::drain>);
 
 }  // namespace cairn::server::indexing

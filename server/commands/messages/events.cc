@@ -46,11 +46,27 @@ uint32_t classes_for_feed(const sharding::RangeDescriptor& range) {
   return classes | ((classes & kExpiredEvent) != 0 ? kNewKeyEvent : 0U);
 }
 
+void send_feed_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
+  if (ctx.rows.range == nullptr || ctx.rows.range->feed.empty()) return;
+  if (const Feed feed = Feed::decode(ctx.rows.range->feed); (feed.classes & of) != 0 && key.starts_with(feed.prefix))
+    ctx.rows.notices.push_back({Notice::Kind::kFeedEvent, std::string(key), std::string(event), 0, ctx.database});
+}
+
+void send_feed_gap(EvalContext& ctx, std::string_view reason, bool erases_queue) {
+  if (ctx.rows.range == nullptr || !Feed::decode(ctx.rows.range->feed).is_on()) return;
+  ctx.rows.notices.push_back(
+      {.kind = Notice::Kind::kFeedGap, .name = std::string(reason), .number = erases_queue ? 1U : 0U});
+}
+
+void force_entry_for_feed_events(RowView& rows) {
+  constexpr std::string_view kAbsentRow = "\xff\xff\xff\xff\001event";  // Nobody writes this row.
+  if (std::ranges::count(rows.notices, Notice::Kind::kFeedEvent, &Notice::kind) != 0) rows.remove(kAbsentRow);
+}
+
 void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
   if (ctx.keyspace == kCursorKeyspace) return;
   if (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty()) {
-    if (const Feed feed = Feed::decode(ctx.rows.range->feed); (feed.classes & of) != 0 && key.starts_with(feed.prefix))
-      ctx.rows.notices.push_back({Notice::Kind::kFeedEvent, std::string(key), std::string(event), 0, ctx.database});
+    send_feed_event(ctx, of, event, key);
     if ((ctx.rows.audience->events() & of) == 0) return;
   }
   const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/codec.h"
 #include "base/types.h"
@@ -12,7 +13,29 @@
 namespace cairn::server {
 
 inline constexpr std::string_view kHasFeed =
-    "ERR a keyspace with a feed cannot be emptied or swapped; `cairnd keyspace set NAME --feed off` ends the feed";
+    "ERR a keyspace with a feed cannot be emptied until the upgrade of the cluster has reached level 24";
+
+// A feed that was turned off or given another stream. Its stream is owed a last entry that says so.
+struct EndedFeed {
+  uint64_t id = 0;
+  KeyspaceId keyspace = {};
+  std::string_view stream = {};
+
+  void encode(std::string& out) const {
+    put_u64(out, id);
+    put_u32(out, keyspace.value);
+    put_bytes(out, stream);
+  }
+  static std::vector<EndedFeed> decode_all(std::string_view bytes) {
+    std::vector<EndedFeed> all;
+    for (Decoder in(bytes); !in.at_end();) {
+      const EndedFeed feed{in.u64(), {in.u32()}, in.bytes()};
+      if (!in.ok()) break;
+      all.push_back(feed);
+    }
+    return all;
+  }
+};
 
 // The views point into the encoded bytes.
 struct Feed {
@@ -24,6 +47,7 @@ struct Feed {
   uint32_t classes = 0;      // The bits are those of EventClass.
   KeyspaceId keyspace = {};  // The keyspace of the stream.
   std::string_view stream = {}, prefix = {};
+  std::string_view ended = {};  // The last few EndedFeeds of the keyspace, oldest first. Empty below kFeedGapsLevel.
 
   bool is_on() const { return id != 0; }
   std::string encode() const {
@@ -31,12 +55,14 @@ struct Feed {
     for (const uint64_t number : {version, id, history, keep_ms}) put_u64(out, number);
     for (const uint32_t number : {classes, keyspace.value}) put_u32(out, number);
     for (const std::string_view text : {stream, prefix}) put_bytes(out, text);
+    if (!ended.empty()) put_bytes(out, ended);
     return out;
   }
   // Empty or malformed bytes give a feed that is off.
   static Feed decode(std::string_view bytes) {
     Decoder in(bytes);
-    const Feed feed{in.u64(), in.u64(), in.u64(), in.u64(), in.u32(), {in.u32()}, in.bytes(), in.bytes()};
+    Feed feed{in.u64(), in.u64(), in.u64(), in.u64(), in.u32(), {in.u32()}, in.bytes(), in.bytes()};
+    if (in.ok() && !in.at_end()) feed.ended = in.bytes();
     return in.ok() ? feed : Feed();
   }
 };

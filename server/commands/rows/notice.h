@@ -34,6 +34,9 @@ struct Notice {
     kLogLine = 6,       // A script logs `data` at the level `number`.
     kScriptCalls = 7,   // `data` counts the commands of a script  (scripting/script_run.cc)
     kFeedEvent = 8,     // The key `name` of the database `number` has had the event `data`. Only its range takes this.
+    // The feed needs a gap with the reason `name`. `number` is 1 if the command has also deleted the rows of the feed
+    // in its range. This notice never leaves that range.
+    kFeedGap = 9,
 
     kListeners = 16,      // The sending node has `number` listeners for the topic `slot` and the name `name`.
     kListenersAnew = 17,  // The sending node has no listeners but those that follow.

@@ -257,6 +257,9 @@ class LeaderDuties {
   virtual ~LeaderDuties() = default;
   // Does the work of RowView::keys_of_one_moment().
   virtual bool read_together(const std::vector<storage::RowPage>& pages, std::vector<RowView::PageKeys>& found) = 0;
+  // Reads as RowView::page() does, but without the effects that are not applied yet. To merge those in, the leader
+  // would have to keep all of them sorted, which slows down every write of the range.
+  virtual RowState applied_page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) = 0;
   virtual uint32_t slots_end() const = 0;  // A walk through the slots need not look at this slot or a later one.
   // True: the leader deletes the due fields of this hash in steps, and then runs the evaluation again.
   virtual bool defer_expiry(std::string_view meta_key) = 0;

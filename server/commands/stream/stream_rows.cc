@@ -1,8 +1,10 @@
 #include "server/commands/stream/stream_rows.h"
 
 #include <algorithm>
+#include <bit>
 #include <utility>
 
+#include "base/append.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server {
@@ -119,11 +121,20 @@ void Stream::answer_entries(StreamId low, StreamId high, End from, uint64_t limi
   rows.call().close_array(start, write_entries(low, high, from, limit).size());
 }
 
-void Stream::append(StreamId id, Argv fields) {
+void Stream::rewrite(StreamId id, Argv fields) {
   std::string& value = value_scratch();
   put_varint(value, fields.size());
   for (const std::string_view item : fields) put_bytes(value, item);
-  rows.put(id_row(entry_prefix(), id), value);
+  // This builds the name of id_row() in place, which saves an allocation for each entry.
+  const std::string prefix = entry_prefix();
+  const size_t name_bytes = prefix.size() + kIdBytes;
+  char* const name = rows.name_room(name_bytes);
+  write_fixed(write_fixed(write_raw(name, prefix), std::byteswap(id.ms)), std::byteswap(id.sequence));
+  rows.put({name, name_bytes}, value);
+}
+
+void Stream::append(StreamId id, Argv fields) {
+  rewrite(id, fields);
   if (rows.count++ == 0) first_ = id;
   last_ = id;
   ++added;

@@ -39,6 +39,7 @@ class Stream {
   void answer_entries(StreamId low, StreamId high, End from, uint64_t limit);
 
   void append(StreamId id, Argv fields);
+  void rewrite(StreamId id, Argv fields);  // Gives an entry other fields. Requires: the entry exists.
   bool erase(StreamId id);
   // Removes the entries with the sorted ids `going`. Those before the first remaining entry count as trimmed, and not
   // as deletions from the middle.

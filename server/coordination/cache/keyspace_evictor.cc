@@ -9,6 +9,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/eviction.h"
 #include "server/ranges/ranges.h"
+#include "server/replica/commit/feed_queue.h"
 #include "server/replica/evaluation/key_use_table.h"
 #include "server/replica/replica.h"
 #include "server/routing/range_router.h"
@@ -502,6 +503,11 @@ void KeyspaceEvictor::evict() {
     Replica* replica = own != led_.end() && own->second.weighed ? ranges_.find(victim.range) : nullptr;
     if (replica == nullptr || !replica->leads()) {
       paused_until_ = loop_.now() + kEvictionPause;  // The range splits, or its leader changes.
+      continue;
+    }
+    if (const FeedQueue* feed = replica->backlog().feed; feed != nullptr && feed->holds_upkeep()) {
+      later.push_back(std::move(victim));
+      wake_after(kEvictionPause);
       continue;
     }
     const KeyspaceId rows{get_big_u32(victim.meta_key.data())};

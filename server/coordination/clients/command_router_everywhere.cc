@@ -114,7 +114,8 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
-  if (flushes && has_feed_among(keyspaces_of(call), hub_))
+  // A leader of an older build would refuse its part, after the other ranges have been emptied.
+  if (flushes && level() < kFeedGapsLevel && has_feed_among(keyspaces_of(call), hub_))
     return loop_.run_later([this, target = call.target] { range_router_.deliver(target, error_reply(kHasFeed)); });
   if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
   ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
@@ -142,7 +143,8 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
         const std::vector<KeyspaceId> keyspaces = keyspaces_of(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
-        if (has_feed_among(keyspaces, hub_)) return range_router_.deliver(call.target, error_reply(kHasFeed));
+        if (level() < kFeedGapsLevel && has_feed_among(keyspaces, hub_))
+          return range_router_.deliver(call.target, error_reply(kHasFeed));
         ask_keyspaces(call, keyspaces, kNever, false);
       });
 }

@@ -1,9 +1,13 @@
 #include "server/coordination/feed/feed_publisher.h"
 
+#include <memory>
+
+#include "base/wait_group.h"
 #include "server/call/command_sink.h"
 #include "server/call/outcome.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/databases.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
@@ -15,6 +19,18 @@ constexpr Duration kGatherEvents = 10 * kMillisecond, kAfterFailedStep = 200 * k
 constexpr Duration kTendEvery = kSecond, kTendAtFirstEvery = 50 * kMillisecond;
 constexpr Duration kLeaderAwaited = kSecond;  // Then other ranges have their turn.
 constexpr size_t kTroubleBytesMax = 200;
+
+// Each step costs two log entries, however few events it has. So a busy range gathers for longer than a quiet one. A
+// very large page shows that writes may be waiting for the publisher.
+Duration pause_after(const feeds::Page& page) {
+  constexpr size_t kBusyBytes = 512, kVeryLargeBytes = 48U << 10U;
+  constexpr Duration kGatherWhenBusy = 25 * kMillisecond, kGatherWhenAwaited = 2 * kMillisecond;
+  if (!page.is_last) return 0;
+  const size_t bytes = page.event_bytes();
+  return bytes >= kVeryLargeBytes ? kGatherWhenAwaited : bytes >= kBusyBytes ? kGatherWhenBusy : kGatherEvents;
+}
+
+std::string_view page_in(std::string_view reply) { return reply.starts_with('$') ? take_head(reply).text : ""; }
 }  // namespace
 
 FeedQueue* FeedPublisher::queue_of(RangeId range) {
@@ -52,15 +68,20 @@ void FeedPublisher::publish(RangeId range, Done done) {
   const bool is_prepared = queue != nullptr && queue->prepare();
   if (!is_prepared || !queue->feed().is_on())
     return loop_.run_later([=] { done(is_prepared ? std::nullopt : std::optional(kGatherEvents)); });
+  queue->set_range_count(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
   const FeedQueue::Turn turn = queue->next_turn();
-  if (!queue->uncommitted.empty()) return append(range, turn, std::exchange(queue->uncommitted, {}), done);
-  ask(feeds::kTakeCommand, ranges_.find(range)->keyspace(), turn.words,
-      [this, range, turn, done = std::move(done)](std::string_view reply) { taken(range, turn, reply, done); });
+  if (!queue->next_page.empty()) return append(range, turn, std::exchange(queue->next_page, {}), done);
+  take(range, turn, turn.after,
+       [this, range, turn, done = std::move(done)](std::string_view reply) { taken(range, turn, reply, done); });
 }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the loop owns the task
 
+void FeedPublisher::take(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done) {
+  ask(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
+      feeds::take_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
+}
+
 void FeedPublisher::taken(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done) {
-  std::string_view rest = reply;
-  const std::string_view bytes = reply.starts_with('$') ? take_head(rest).text : "";
+  const std::string_view bytes = page_in(reply);
   const auto page = feeds::Page::decode(bytes);
   if (!page) {
     (void)succeeded(range, false, reply.starts_with('-') ? reply : "-ERR a row of the queue is malformed\r\n");
@@ -69,7 +90,11 @@ void FeedPublisher::taken(RangeId range, const FeedQueue::Turn& turn, std::strin
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || queue->feed().id != turn.feed) return done(kGatherEvents);
   const bool has_more = queue->took(turn, *page);
-  if (!page->rows.empty()) return append(range, turn, std::string(bytes), done);
+  if (!page->rows.empty()) {
+    FeedQueue::Turn rest = turn;
+    rest.undeleted.clear();
+    return append(range, rest, std::string(bytes), done);
+  }
   queue->note_outcome(false, {});
   done(has_more ? std::optional(kGatherEvents) : std::nullopt);
 }
@@ -79,20 +104,60 @@ void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::stri
   feeds::Delivery delivery = delivery_of(range, queue);
   delivery.queue = turn.queue;
   const Feed& feed = queue.feed();
+  const KeyspaceId keyspace = feed.keyspace;
   const std::vector<std::string> words{std::string(feeds::kAppendCommand.name), std::string(feed.stream),
                                        delivery.encode(), page};
-  ask(feeds::kAppendCommand, feed.keyspace, words,
-      [this, range, turn, done, bytes = std::move(page)](std::string_view reply) {
-        if (!succeeded(range, false, reply)) return done(kAfterFailedStep);
-        const feeds::Page appended = *feeds::Page::decode(bytes);
-        if (FeedQueue* present = queue_of(range)) present->published(turn, appended);
-        done(appended.is_last ? kGatherEvents : 0);
-      });
+  struct Pages {
+    std::string appended, following;
+  };
+  const auto pages = std::make_shared<Pages>(Pages{std::move(page), {}});
+  const feeds::Page appended = *feeds::Page::decode(pages->appended);
+  const auto both = std::make_shared<WaitGroup>([this, range, turn, done, pages, appended](bool is_in_stream) {
+    if (!is_in_stream) return done(kAfterFailedStep);
+    if (FeedQueue* present = queue_of(range)) present->published(turn, appended, std::move(pages->following));
+    done(pause_after(appended));
+  });
+  if (!appended.is_last) {
+    both->begin();
+    take(range, turn, appended.rows.back().number, [pages, both](std::string_view reply) {
+      pages->following = page_in(reply);  // After an error the next step takes that page itself.
+      both->end(true);
+    });
+  }
+  ask(feeds::kAppendCommand, keyspace, words,
+      [this, range, both](std::string_view reply) { both->end(succeeded(range, false, reply)); });
 }
 
 void FeedPublisher::tend(RangeId range, Done done) {
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || !queue->tends_stream()) return loop_.run_later([done] { done(std::nullopt); });
+  const std::string list(queue->feed().ended);
+  std::vector<EndedFeed> untold = EndedFeed::decode_all(list);
+  std::erase_if(untold, [&](const EndedFeed& feed) {
+    return queue->told_ends.contains(feed.id) || range_router_.deleted(feed.keyspace);
+  });
+  const auto all = std::make_shared<WaitGroup>(
+      [this, range, done = std::move(done)](bool are_told) { tend_stream(range, !are_told, done); });
+  for (const EndedFeed& feed : untold) {
+    all->begin();
+    ask(feeds::kEndCommand, feed.keyspace,
+        {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
+        [this, range, all, id = feed.id](std::string_view reply) {
+          // A prefix rule takes only keys that do not exist.
+          const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
+          if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
+          all->end(is_told);
+        });
+  }
+  all->end(true);
+}
+
+void FeedPublisher::tend_stream(RangeId range, bool has_untold_ends, Done done) {
+  FeedQueue* queue = queue_of(range);
+  if (queue == nullptr || !queue->feed().is_on()) {
+    const bool goes_on = has_untold_ends || queue == nullptr;
+    return loop_.run_later([done, goes_on] { done(goes_on ? std::optional(kAfterFailedStep) : std::nullopt); });
+  }
   const feeds::Delivery delivery = delivery_of(range, *queue);
   const Feed& feed = queue->feed();
   ask(feeds::kTendCommand, feed.keyspace,

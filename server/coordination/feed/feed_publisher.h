@@ -19,15 +19,19 @@ class FeedPublisher : DataPlanePart {
   FeedPublisher(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router)
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router) {}
 
-  // Deletes the page that the last step has published, and publishes the next one.
+  // Publishes one page, and deletes those that earlier steps have published. If more rows wait, it takes the next page
+  // meanwhile. A range never has two pages on their way, for the stream would skip the first if the second came sooner.
   void publish(RangeId range, Done done);
   // Makes the stream if it is missing, and trims it. So an idle feed notices a fault of its stream too.
+  // Before that, it tells the streams of ended feeds that they have ended.
   void tend(RangeId range, Done done);
 
  private:
   FeedQueue* queue_of(RangeId range);  // Null: this node takes no commands for the range.
+  void take(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done);
   void taken(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
   void append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
+  void tend_stream(RangeId range, bool has_untold_ends, Done done);
   feeds::Delivery delivery_of(RangeId range, FeedQueue& queue);
   bool succeeded(RangeId range, bool of_tending, std::string_view reply);
   void ask(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words, ReplyDone done);

@@ -64,7 +64,8 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
         client_node == self() || level() < kJoinedNoticesLevel ? deliver(std::move(notice))
                                                                : tell_before_reply(client_node, notice);
         break;
-      case Notice::Kind::kFeedEvent: break;  // Its command has changed nothing.
+      case Notice::Kind::kFeedEvent:
+      case Notice::Kind::kFeedGap: break;  // The queue of a feed takes these with the effects of their command.
       default: changes.push_back(std::move(notice));
     }
   }

@@ -143,6 +143,7 @@ void TransactionCoordinator::submit(Member member) {
 
 // A transaction counts as one command of the range of its first key.
 void TransactionCoordinator::tally(const CommandCall& call) {
+  if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
   const std::optional<RangeId> range = sender_for(call.place.keyspace).range_of(first);

@@ -6,6 +6,7 @@
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/coordination/cache/size_limits.h"
+#include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/needed_copies.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -68,6 +69,9 @@ double WriteAdmission::follower_write_delay(const Replica& replica) const {
 bool WriteAdmission::admits_writes(Replica& replica) {
   if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
     return false;
+  if (!replica.shape().feed.empty()) [[unlikely]] {
+    if (const FeedQueue* feed = replica.backlog().feed; feed != nullptr && feed->holds_writes()) return false;
+  }
   if (!has_memory()) {
     if (!std::exchange(memory_stalled_, true)) counters_.memory_stalls.add_owned();
     return false;

@@ -1,4 +1,5 @@
-// Decides when a node lets writes through, by the room on the disk, the memory, the pace of flushes, and size limits.
+// Decides when a node lets writes through, by the room on the disk, the memory, the pace of flushes and of feeds, and
+// size limits.
 #pragma once
 
 #include "server/ranges/ranges.h"

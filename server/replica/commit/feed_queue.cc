@@ -14,12 +14,18 @@ namespace cairn::server {
 namespace {
 // The state has a copy behind all keys. A split leaves one copy to each half, and a merge keeps one of each parent.
 constexpr std::string_view kLastStateRow = "\xff\xff\xff\xff\007feed";
-constexpr char kStateFormat = 'S';
+// The second format is written from kFeedGapsLevel on. It also has flags, and the sizes of inherited queues.
+constexpr char kFirstStateFormat = 'S', kStateFormat = 'T';
+constexpr uint8_t kWasWeak = 1;                // The leader has answered writes before their commit.
+constexpr uint8_t kHandedOver = 2;             // It has stopped doing so, to transfer its leadership.
 constexpr size_t kQueueRowBytes = 16U << 10U;  // A fuller row takes no further event.
 constexpr size_t kQueueRowOverhead = 64;
 constexpr size_t kEntryWithEventsMax = 72U << 20U;  // A frame carries so much, beside the receipts of the entry.
 constexpr unsigned kRowOfEntryBits = 16;
 constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of the queue's limit.
+// Writes wait when the ranges of a keyspace have the first share of that limit together, which is 4 MiB. So the stream
+// can take all that waits in a short time. A range is always allowed the second share, or its batches would be small.
+constexpr uint64_t kPacedShare = 16, kLeastPacedShare = 512;
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
 constexpr Duration kRecheckAfter = kSecond;
@@ -34,10 +40,31 @@ size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowO
 
 uint64_t FeedQueue::time_ms() const { return replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()); }
 
-bool FeedQueue::is_current() const { return encoded_ == replica_.shape.feed; }
+bool FeedQueue::is_healthy() const { return pace_.is_healthy(replica_.loop.now()); }
+
+bool FeedQueue::has_weak_durability() const { return is_weak(replica_.log.rule().mode); }
+
+// A transaction across ranges waits before it prepares, because after that it must be able to end. Expiry and eviction
+// ask holds_upkeep() before they make their commands.
+bool FeedQueue::may_bring_events(const CommandSpec& spec) {
+  return (spec.flags & (kWrite | kUpkeep)) == kWrite &&
+         (spec.step_kind == StepKind::kNone || spec.step_kind == StepKind::kPrepare);
+}
+
+void FeedQueue::set_range_count(size_t ranges) {
+  const uint64_t most = replica_.options.feed_queue_bytes_max;
+  const uint64_t limit = std::max(most / kPacedShare / std::max<size_t>(ranges, 1), most / kLeastPacedShare);
+  if (!CAIRN_PLANTED("feed-without-pace")) pace_.set_limit(std::max<uint64_t>(limit, 2));
+}
+
+bool FeedQueue::is_current() const {
+  return encoded_ == replica_.shape.feed && (encoded_.empty() || is_weak_ == has_weak_durability());
+}
 
 void FeedQueue::follow() {
   if (is_current()) return;
+  is_weak_ = has_weak_durability();
+  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);  // It saves the state.
   CAIRN_ASSERT_MSG(open_rows_.empty(), "the feed changes while commands run");
   const bool is_first_look = encoded_.empty();
   const uint64_t before = feed_.id;
@@ -45,44 +72,70 @@ void FeedQueue::follow() {
   if (is_first_look || feed_.id != before) {
     own_ = feeds::queue_of(replica_.shape);
     stored_ = Stored::kUnknown;
-    bytes_ = dropped_ms_ = after_ = 0;
+    bytes_ = inherited_bytes_ = dropped_ms_ = after_ = 0;
+    next_page.clear();
     undeleted_.clear();
     troubles_ = {};
     is_everywhere = false;
     oldest_ms_ = feed_.is_on() ? time_ms() : 0;
+    pace_ = {};
+    pace_.begin_waiting(replica_.loop.now());
+    set_range_count(1);
   }
   replica_.host.publish_feed(replica_.range, tends_stream());
 }
 
 bool FeedQueue::tends_stream() const {
-  return feed_.is_on() &&
+  return (feed_.is_on() || !feed_.ended.empty()) &&
          (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
 }
 
 void FeedQueue::capture(Notices& notices) {
-  const auto is_event = [](const Notice& notice) { return notice.kind == Notice::Kind::kFeedEvent; };
+  const auto is_for_feed = [](const Notice& notice) {
+    return notice.kind == Notice::Kind::kFeedEvent || notice.kind == Notice::Kind::kFeedGap;
+  };
   for (const Notice& notice : notices) {
-    if (!is_event(notice) || !feed_.is_on()) continue;
-    if (open_rows_.empty() || open_rows_.back().size() >= kQueueRowBytes) {
-      open_rows_.emplace_back();
-      open_bytes_ += 2 * (kQueueRowOverhead + own_.anchor.size());
-    }
-    const size_t before = open_rows_.back().size();
-    feeds::append_event(open_rows_.back(), notice.data, notice.name, static_cast<uint8_t>(notice.number));
-    open_bytes_ += open_rows_.back().size() - before;
-    replica_.metrics.feed_events.add_owned();
+    if (is_for_feed(notice) && feed_.is_on()) add(notice);
   }
-  std::erase_if(notices, is_event);
+  std::erase_if(notices, is_for_feed);
+}
+
+void FeedQueue::add(const Notice& notice) {
+  const uint64_t backlog_before = backlog();
+  if (open_rows_.empty() || open_rows_.back().size() >= kQueueRowBytes) {
+    open_rows_.emplace_back();
+    open_bytes_ += 2 * (kQueueRowOverhead + own_.anchor.size());
+  }
+  std::string& row = open_rows_.back();
+  const size_t before = row.size();
+  if (notice.kind == Notice::Kind::kFeedEvent) {
+    feeds::append_event(row, notice.data, notice.name, static_cast<uint8_t>(notice.number));
+    replica_.metrics.feed_events.add_owned();
+  } else if (!CAIRN_PLANTED("feed-without-gap")) {
+    feeds::append_gap(row, notice.name);
+  }
+  const std::string_view event = notice.data;
+  open_bytes_ += row.size() - before;
+  pace_.added(row.size() - before, backlog_before, event.ends_with("expired") || event == "evicted");
+  if (notice.kind == Notice::Kind::kFeedGap && notice.number != 0) {
+    is_erased_ = true;
+    bytes_ = 0;
+  }
 }
 
 void FeedQueue::seal(std::string& payload) {
   const std::string prefix = feeds::queue_rows(replica_.shape.keyspace_id, feed_.id, own_);
   const uint64_t now_ms = time_ms();
   const bool was_empty = oldest_ms_ == 0;
-  if (was_empty) oldest_ms_ = now_ms;
+  if (was_empty) {
+    oldest_ms_ = now_ms;
+    pace_.begin_waiting(replica_.loop.now());
+  }
   for (const std::string& events : open_rows_) bytes_ += stored_bytes(events);
-  const bool drops =
-      bytes_ > replica_.options.feed_queue_bytes_max || payload.size() + open_bytes_ > kEntryWithEventsMax;
+  // Behind a healthy publisher the pace bounds the queue. It passes its limit then only by very large writes.
+  const bool may_drop = CAIRN_PLANTED("feed-without-pace") || !is_healthy();
+  const bool drops = (bytes_ > replica_.options.feed_queue_bytes_max && may_drop) ||
+                     payload.size() + open_bytes_ > kEntryWithEventsMax;
   storage::WriteBatch rows;
   if (drops) {
     rows.remove_prefix(prefix);
@@ -98,30 +151,59 @@ void FeedQueue::seal(std::string& payload) {
   uint64_t number = sealed_.value << kRowOfEntryBits;
   for (const std::string& events : std::exchange(open_rows_, {})) {
     const std::string value = feeds::row_head(drops ? oldest_ms_ : now_ms) + events;
-    if (CAIRN_PLANTED("feed-publishes-before-commit") && was_empty && uncommitted.empty()) {
-      put_varint(uncommitted = "\1", number);
-      put_bytes(uncommitted, value);
+    if (CAIRN_PLANTED("feed-publishes-before-commit") && was_empty && next_page.empty()) {
+      put_varint(next_page = "\1", number);
+      put_bytes(next_page, value);
     }
     std::string row_key = prefix;
     put_big_u64(row_key, number++);
     rows.put(row_key, value);
   }
   open_bytes_ = 0;
+  if (has_failover_gap_) replica_.feed.succession.is_unsettled = false;
   payload += rows.bytes();
   replica_.host.publish_feed(replica_.range, false);
 }
 
 // ---- the stored state ----
 
-bool FeedQueue::prepare() {
+bool FeedQueue::prepare(bool hands_over) {
   follow();
   if (stored_ == Stored::kUnknown) load();
   if (stored_ < Stored::kOutdated) return false;
-  const uint64_t drift = std::max(bytes_, saved_bytes_) - std::min(bytes_, saved_bytes_);
-  if (stored_ == Stored::kOutdated ||
-      (drift > replica_.options.feed_queue_bytes_max / kSavedShare && replica_.admission.has_room()))
+  if (replica_.feed.succession.is_unsettled && !has_failover_gap_) settle_succession();
+  const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
+  const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
+  const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
+  const auto distance = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
+  const uint64_t drift = distance(bytes_, saved_bytes_) + distance(inherited_bytes_, saved_inherited_bytes_);
+  // The size matters most while the stream is broken, and steps are rare then.
+  const uint64_t drift_max = troubles_[0].error.empty() ? replica_.options.feed_queue_bytes_max / kSavedShare : 0;
+  if (stored_ == Stored::kOutdated || is_erased_ || has_other_flags ||
+      (drift > drift_max && replica_.admission.has_room()))
     save();
   return true;
+}
+
+// Under a weak durability a reader may have fetched a write that the failover has taken back, and no event would
+// correct its copy. A transfer loses nothing. But a leader that gives up asks for a successor in the same way, and one
+// whose transfer has failed goes on behind its flag. So only the request and the flag together prove a transfer.
+// The stored flag also tells of the durability, because a node that has just started may not know that yet.
+void FeedQueue::settle_succession() {
+  const bool was_transfer = replica_.feed.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
+  if (!feed_.is_on() || was_transfer || (!is_weak_ && (saved_flags_ & kWasWeak) == 0)) {
+    replica_.feed.succession.is_unsettled = false;
+    return;
+  }
+  // seal() settles it, so the gap is written again if the open batch is given up.
+  has_failover_gap_ = true;
+  add({.kind = Notice::Kind::kFeedGap, .name = "failover"});
+  stored_ = Stored::kOutdated;  // The gap needs an entry.
+}
+
+void FeedQueue::count_inherited() {
+  inherited_bytes_ = 0;
+  for (const Queue& queue : queues_) inherited_bytes_ += queue.bytes;
 }
 
 void FeedQueue::load() {
@@ -133,14 +215,18 @@ void FeedQueue::load() {
     stored_ = Stored::kUnknown;
     if (!result) return note_outcome(false, to_string(result.error()));
     const std::string first = result->rows[0].value_or(""), last = result->rows[1].value_or("");
-    queues_ = {own_};
+    queues_ = {{own_}};
     saved_bytes_ = 0;
+    // The first format does not tell of a transfer, so the request to take over has to be enough.
+    saved_flags_ = kHandedOver;
     take_state(first);
     if (last != first) take_state(last);
-    std::ranges::sort(queues_);
-    CAIRN_ASSERT_MSG(queues_.back() == own_, "a range has a higher generation than all that it stems from");
-    if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {own_};
+    std::ranges::sort(queues_, {}, &Queue::name);
+    CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
+    if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
     bytes_ += saved_bytes_;
+    count_inherited();
+    saved_inherited_bytes_ = inherited_bytes_;
     const bool is_stored = first == last && first == (feed_.is_on() ? encode_state() : "");
     stored_ = is_stored ? Stored::kCurrent : Stored::kOutdated;
     replica_.touch();
@@ -150,11 +236,15 @@ void FeedQueue::load() {
 void FeedQueue::take_state(std::string_view row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   Decoder in(row);
-  if (in.u8() != kStateFormat) return;
-  const uint64_t id = in.u64(), bytes = in.varint(), dropped_ms = in.varint();
+  const uint8_t format = in.u8();
+  if (format != kFirstStateFormat && format != kStateFormat) return;
+  const uint64_t id = in.u64(), last_bytes = in.varint(), dropped_ms = in.varint();
+  if (format == kStateFormat) saved_flags_ = in.u8();
   if (id == feed_.id) dropped_ms_ = std::max(dropped_ms_, dropped_ms);
   while (in.ok() && !in.at_end()) {
     const feeds::QueueName queue{in.varint(), std::string(in.bytes())};
+    const uint64_t listed_bytes = format == kStateFormat ? in.varint() : 0;
+    const uint64_t bytes = in.at_end() ? last_bytes : listed_bytes;
     const bool is_here = shape.holds(sharding::key_slot(queue.anchor), queue.anchor);
     if (is_here && in.at_end() && queue.anchor != own_.anchor)
       void_prefixes_.push_back(feeds::state_row(shape.keyspace_id, queue.anchor));
@@ -162,19 +252,22 @@ void FeedQueue::take_state(std::string_view row) {
       if (is_here) void_prefixes_.push_back(feeds::queue_rows(shape.keyspace_id, id, queue));
     } else if (queue == own_) {
       saved_bytes_ = bytes;
-    } else if (std::ranges::count(queues_, queue) == 0) {
-      queues_.push_back(queue);
+    } else if (std::ranges::count(queues_, queue, &Queue::name) == 0) {
+      queues_.push_back({queue, bytes});
     }
   }
 }
 
 std::string FeedQueue::encode_state() const {
-  std::string row(1, kStateFormat);
+  const bool is_first_format = replica_.host.level() < kFeedGapsLevel;
+  std::string row(1, is_first_format ? kFirstStateFormat : kStateFormat);
   put_u64(row, feed_.id);
   for (const uint64_t number : {saved_bytes_, dropped_ms_}) put_varint(row, number);
-  for (const feeds::QueueName& queue : queues_) {
-    put_varint(row, queue.generation);
-    put_bytes(row, queue.anchor);
+  if (!is_first_format) put_u8(row, saved_flags_);
+  for (const Queue& queue : queues_) {
+    put_varint(row, queue.name.generation);
+    put_bytes(row, queue.name.anchor);
+    if (!is_first_format) put_varint(row, queue.bytes);
   }
   return row;
 }
@@ -182,6 +275,8 @@ std::string FeedQueue::encode_state() const {
 void FeedQueue::save() {
   stored_ = Stored::kCurrent;
   saved_bytes_ = bytes_;
+  saved_inherited_bytes_ = inherited_bytes_;
+  is_erased_ = false;
   storage::WriteBatch& batch = pending_.open_batch();
   for (const std::string& prefix : std::exchange(void_prefixes_, {})) batch.remove_prefix(prefix);
   const std::string first = feeds::state_row(replica_.shape.keyspace_id, own_.anchor);
@@ -192,13 +287,14 @@ void FeedQueue::save() {
 // ---- the progress of publishing ----
 
 FeedQueue::Turn FeedQueue::next_turn() const {
-  const feeds::QueueName& queue = queues_.front();
-  return {feed_.id, queue, queue == own_, replica_.tablet.applied().index,
-          feeds::take_words(feed_.id, queue, after_, undeleted_)};
+  const feeds::QueueName& queue = queues_.front().name;
+  return {feed_.id, queue, queue == own_, replica_.tablet.applied().index, after_, undeleted_};
 }
 
+// A step may outlast the object that has begun it. Its successor must not skip rows that nobody has deleted.
 bool FeedQueue::is_first(const Turn& turn) const {
-  return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front();
+  return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front().name &&
+         turn.after == after_;
 }
 
 bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
@@ -206,35 +302,53 @@ bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
   undeleted_.clear();
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
   if (!page.rows.empty() || !page.is_last) return true;
-  if (!turn.is_own) {  // The queue had been closed before it was found empty.
+  if (backlog() != 0) replica_.touch();  // The sizes are estimates, so writes may wait for a queue that is empty.
+  if (!turn.is_own) {                    // The queue had been closed before it was found empty.
     queues_.erase(queues_.begin());
+    count_inherited();
     after_ = 0;
     stored_ = Stored::kOutdated;
     return true;
   }
   if (turn.queue != own_ || sealed_ > turn.applied) return true;
   bytes_ = oldest_ms_ = 0;
+  pace_.drained();
   return false;
 }
 
-void FeedQueue::published(const Turn& turn, const feeds::Page& page) {
+void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string following) {
   if (!is_first(turn)) return;
+  if (const auto next = feeds::Page::decode(following)) {
+    undeleted_.clear();
+    if (!next->rows.empty()) {
+      oldest_ms_ = next->rows.front().time_ms;
+      next_page = std::move(following);
+    }
+  }
+  uint64_t& bytes = turn.queue == own_ ? bytes_ : queues_.front().bytes;
   for (const feeds::Page::Row& row : page.rows) {
     undeleted_.push_back(after_ = row.number);
-    if (turn.queue == own_) bytes_ -= std::min(bytes_, stored_bytes(row.events));
+    bytes -= std::min(bytes, stored_bytes(row.events));
   }
+  count_inherited();
+  pace_.published(page.event_bytes(), replica_.loop.now());
+  replica_.touch();  // The writes that wait go on.
 }
 
 void FeedQueue::note_outcome(bool of_tending, std::string_view error) {
   Trouble& trouble = troubles_.at(of_tending ? 1 : 0);
   trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
+  if (of_tending || error.empty()) return;
+  pace_.failed();
+  replica_.touch();  // The writes that wait go on.
 }
 
 FeedQueue::Facts FeedQueue::facts() const {
   const uint64_t now_ms = time_ms();
   Facts facts{oldest_ms_ == 0 ? 0 : now_ms - std::min(now_ms, oldest_ms_), bytes_};
+  if (inherited_bytes_ != 0) facts.bytes = std::max(bytes_, std::ranges::max(queues_, {}, &Queue::bytes).bytes);
   facts.lags =
-      facts.lag_ms >= kLagsAfter / kMillisecond || bytes_ >= replica_.options.feed_queue_bytes_max / kWarningShare;
+      facts.lag_ms >= kLagsAfter / kMillisecond || facts.bytes >= replica_.options.feed_queue_bytes_max / kWarningShare;
   facts.has_dropped = dropped_ms_ != 0 && now_ms < dropped_ms_ + kDropToldMs;
   for (const Trouble& trouble : troubles_) {
     if (trouble.error.empty()) continue;
@@ -251,7 +365,7 @@ bool has_feed(const ReplicaState& replica) { return Feed::decode(replica.shape.f
 bool is_leader(const ReplicaState& replica) { return replica.core().role() == consensus::Role::kLeader; }
 
 void keep_due_keys(ReplicaState& replica, Duration time) {
-  replica.keeps_due_until = std::max(replica.keeps_due_until, replica.loop.now() + time);
+  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, replica.loop.now() + time);
   replica.tablet.keep_expired(true);
 }
 
@@ -285,7 +399,7 @@ void recheck(ReplicaState& replica, std::vector<std::string> row_keys, uint64_t 
 void sweep_due_keys(ReplicaState& replica) {
   keep_due_keys(replica, kKeptForSweep);
   replica.loop.run_after(kDueSweepPause, replica.life.guard([&replica] {
-    const bool has_found_key = replica.keeps_due_until > replica.loop.now() + kKeptForSweep;
+    const bool has_found_key = replica.feed.keeps_due_until > replica.loop.now() + kKeptForSweep;
     if (has_found_key || is_leader(replica) || !has_feed(replica)) return;
     const uint64_t time_ms = replica.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
     std::vector<std::string> row_keys;
@@ -300,14 +414,14 @@ void sweep_due_keys(ReplicaState& replica) {
 // may be overdue.
 void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
   if (!has_feed(replica)) {
-    if (std::exchange(replica.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
+    if (std::exchange(replica.feed.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
     return;
   }
   const Instant now = replica.loop.now();
-  const bool is_checking = now < replica.keeps_due_until;
+  const bool is_checking = now < replica.feed.keeps_due_until;
   const bool is_overdue = !CAIRN_PLANTED("feed-follower-drops-due-key") &&
                           (is_checking || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
-  replica.keeps_due_until = std::max(replica.keeps_due_until, now);
+  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, now);
   replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
   if (is_overdue && !is_checking && !is_leader(replica)) sweep_due_keys(replica);
 }

@@ -4,12 +4,14 @@
 #pragma once
 
 #include <array>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/lifetime.h"
 #include "server/commands/feed/feed_steps.h"
 #include "server/commands/rows/feed.h"
+#include "server/replica/commit/feed_pace.h"
 
 namespace cairn::storage {
 class WriteBatch;
@@ -32,7 +34,8 @@ class FeedQueue {
     feeds::QueueName queue = {};
     bool is_own = false;
     LogIndex applied = {};  // The page has at least the rows up to this entry.
-    std::vector<std::string> words = {};
+    uint64_t after = 0;     // All rows up to this number are in the stream.
+    std::vector<uint64_t> undeleted = {};
   };
   struct Facts {
     uint64_t lag_ms = 0, bytes = 0;
@@ -54,21 +57,30 @@ class FeedQueue {
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
   void seal(std::string& payload);
   // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
+  // After a failover that may have taken writes back, it adds a gap. `hands_over`: a transfer of leadership follows.
   // Requires: the leader may propose. It must have returned true before the range's descriptor changes.
-  bool prepare();
+  bool prepare(bool hands_over = false);
+
+  // These say what has to wait until the publisher has caught up. Nothing waits for a broken stream.
+  bool holds_writes() const { return pace_.is_ahead_for_writes(backlog()) && is_healthy(); }
+  bool holds_upkeep() const { return pace_.is_ahead_for_upkeep(backlog()) && is_healthy(); }  // Expiry and eviction.
+  bool holds(const CommandSpec& spec) const { return holds_writes() && may_bring_events(spec); }
+  void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
   Turn next_turn() const;  // Requires: prepare() has returned true, and the feed is on.
   // False: nothing is left to publish.
   bool took(const Turn& turn, const feeds::Page& page);
-  void published(const Turn& turn, const feeds::Page& page);
+  // `following` is the page behind `page`, if a kTakeCommand for `turn.undeleted` has brought it meanwhile.
+  void published(const Turn& turn, const feeds::Page& page, std::string following);
   // `error` is empty after a success. Publishing and tending fail independently.
   void note_outcome(bool of_tending, std::string_view error);
   bool tends_stream() const;  // The first range of the keyspace does.
   Facts facts() const;
 
-  bool is_everywhere = false;  // The publisher has seen that all ranges of the keyspace have the feed.
-  std::string uncommitted;     // Only a planted bug puts a page here.
+  bool is_everywhere = false;    // The publisher has seen that all ranges of the keyspace have the feed.
+  std::set<uint64_t> told_ends;  // The streams of these EndedFeeds have their last entry.
+  std::string next_page;         // The encoded page that the next step publishes, if it was taken ahead.
 
  private:
   struct Trouble {
@@ -76,7 +88,19 @@ class FeedQueue {
     Instant since = kNever;
   };
 
+  struct Queue {
+    feeds::QueueName name;
+    uint64_t bytes = 0;  // This is for an inherited queue. The other half of a split may have published some of them.
+  };
+
+  static bool may_bring_events(const CommandSpec& spec);
   uint64_t time_ms() const;
+  uint64_t backlog() const { return bytes_ + inherited_bytes_ + open_bytes_; }
+  bool is_healthy() const;
+  bool has_weak_durability() const;
+  void add(const Notice& notice);
+  void settle_succession();
+  void count_inherited();
   bool is_first(const Turn& turn) const;
   void load();
   void take_state(std::string_view row);
@@ -95,10 +119,16 @@ class FeedQueue {
 
   enum class Stored : uint8_t { kUnknown, kLoading, kOutdated, kCurrent };
   Stored stored_ = Stored::kUnknown;
-  std::vector<feeds::QueueName> queues_;
+  std::vector<Queue> queues_;
   std::vector<std::string> void_prefixes_;  // The next save() deletes these rows of earlier feeds and ranges.
   uint64_t bytes_ = 0, saved_bytes_ = 0;    // The size of the own queue. A change of leaders may lose a little of it.
+  uint64_t inherited_bytes_ = 0, saved_inherited_bytes_ = 0;  // The size of the other queues.
   uint64_t dropped_ms_ = 0;
+  uint8_t saved_flags_ = 0;
+  bool is_weak_ = false;    // follow() has last seen a weak durability.
+  bool is_erased_ = false;  // A flush has deleted the stored state.
+  bool has_failover_gap_ = false;
+  FeedPace pace_;
 
   uint64_t after_ = 0;               // All rows of the first queue up to this number are in the stream.
   std::vector<uint64_t> undeleted_;  // These rows are in the stream, and still in the queue.

@@ -40,7 +40,7 @@ struct ReplicaMetrics {
   Counter reads_by_index;
   Counter read_indexes;  // Read indexes that were given to followers.
   Counter row_fetches;
-  Counter writes_held;    // Writes that had to wait because flushes lagged.
+  Counter writes_held;    // Writes that had to wait because flushes, eviction or a feed lagged.
   Counter writes_behind;  // Writes that had to wait because too much was proposed and not committed.
   Counter chunk_bytes;    // Bytes of long strings that were proposed in chunks.
   Counter script_runs;    // Runs of scripts in the background.

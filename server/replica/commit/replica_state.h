@@ -26,6 +26,20 @@ class Tablet;
 
 namespace cairn::server {
 
+// How the present leadership has begun. A feed needs this to tell whether a failover may have taken writes back.
+struct Succession {
+  Term asked_in = {};         // The leader of this term has asked the replica to take over.
+  bool was_asked = false;     // The leadership stems from such a request.
+  bool is_unsettled = false;  // The log had an earlier leader, and the feed has not drawn its conclusion yet.
+};
+
+// What a feed keeps in a replica beyond one leadership.
+struct ReplicaFeedState {
+  Succession succession;
+  // Until then a key that the tablet has reported as due may still be there. 0: no feed guards the due keys.
+  Instant keeps_due_until = 0;
+};
+
 struct ReplicaState {
   const consensus::ReplicatedLog& core() const { return log.core(); }
   bool convergent() const { return consensus::is_convergent(shape.keyspace_id); }
@@ -66,8 +80,7 @@ struct ReplicaState {
   Intents intents{shape.keyspace_id};
   // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.
   std::vector<std::string> due_keys = {};
-  // Until then a key that the tablet has reported as due may still be there. 0: no feed guards the due keys.
-  Instant keeps_due_until = 0;
+  ReplicaFeedState feed = {};
   LoadSample load = {};
   bool copies_full = false;  // So many other replicas have a full disk that no write would commit.
   Instant served_at = 0;     // When the lease was last checked for a read.

@@ -157,6 +157,9 @@ class Evaluator final : private RowView, private LeaderDuties {
   bool read_together(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
     return committed_.read_together(pages, found, [&] { return keys_of_pages(pages, found); });
   }
+  RowState applied_page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override {
+    return committed_.visit(page, visit, end);
+  }
   uint32_t slots_end() const override { return bounds_.last_slot + 1; }
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;

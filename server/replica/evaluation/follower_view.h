@@ -68,6 +68,9 @@ class FollowerView final : public ReadOnlyView, private LeaderDuties {
   bool read_together(const std::vector<storage::RowPage>& pages, std::vector<PageKeys>& found) override {
     return keys_of_pages(pages, found);
   }
+  RowState applied_page(const storage::RowPage& rows, const RowVisit& visit, PageEnd& end) override {
+    return page(rows, visit, end);
+  }
   uint32_t slots_end() const override { return sharding::kSlots; }
   bool database_changed_since(uint8_t /*database*/, const Moment& /*moment*/) override { return false; }
   indexing::VectorCache* vectors() override { return nullptr; }

@@ -32,7 +32,9 @@ struct ReplicaOptions : RowLimits {
   uint32_t origin_rows_max = UINT32_MAX;
   // A script across ranges runs so many times with guesses for missing rows. Its later runs wait for them.
   uint32_t guessing_runs = 3;
-  uint64_t feed_queue_bytes_max = 64U << 20U;  // A larger queue of a feed is dropped for a gap.
+  // A larger queue of a feed is dropped for a gap if its stream is broken. The backlog at which writes wait for a
+  // healthy stream is a small share of this.
+  uint64_t feed_queue_bytes_max = 64U << 20U;
   // The simulator sets this. A leader then logs each command that reads a key without naming or declaring it.
   bool checks_declared_keys = false;
 };

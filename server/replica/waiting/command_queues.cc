@@ -109,8 +109,8 @@ void CommandQueues::rotate_held(size_t count) {
   if (count < for_memory_.size()) std::ranges::rotate(for_memory_, for_memory_.begin() + static_cast<ptrdiff_t>(count));
 }
 
-std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by) {
-  bool moves = std::exchange(moved_, false);
+std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by, bool is_paced) {
+  bool moves = std::exchange(moved_, false) || is_paced;
   std::set<std::pair<NodeId, uint64_t>> connections;
   std::vector<ReplyTarget> targets;
   for (const auto& [id, waiting] : commands_) {

@@ -21,7 +21,7 @@ class DetachedCommand;
 enum class WaitsFor : uint8_t {
   kNothing,
   kRows,    // Rows have to come from the disk, or the command runs in the background.
-  kMemory,  // Flushes lag, so memory is short.
+  kMemory,  // Flushes lag, so memory is short. Writes also wait here for eviction, and for a feed.
   kLog,     // Too much is proposed and not committed.
   kChunks,  // The command's long strings are on their way into the log.
   kLock,    // A transaction across ranges holds a key of the command, or a cut or a long script holds all writes.
@@ -121,7 +121,8 @@ class CommandQueues {
 
   // Returns one command of each connection of another node that has waited since `arrived_by`. Returns none if the
   // queues have stood still since the last call: no command has left, works in the background or awaits a lock.
-  std::vector<ReplyTarget> moving_for_peers(Instant arrived_by);
+  // `is_paced` says that they wait for something else that makes progress.
+  std::vector<ReplyTarget> moving_for_peers(Instant arrived_by, bool is_paced = false);
 
   // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
   // only closed its side, these are its commands that wait for memory, for the log while others wait for memory, or

@@ -1,0 +1,56 @@
+// Decides when the writes of a range wait for the publisher of its feed (docs/internals/decisions/feeds.md). Pure.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "base/types.h"
+
+namespace cairn::server {
+
+// The backlog is the size of all events that the range has still to publish. While it is below the limit, nothing
+// waits. Above the limit, each published batch admits three quarters of its size. So the backlog shrinks at any speed
+// of the clients, and yet writes go on while a long one is worked off after an outage.
+// Invariant: nothing waits for a publisher that is not healthy.
+class FeedPace {
+ public:
+  static constexpr Duration kPatience = 3 * kSecond;  // A publisher that delivers nothing for so long is not healthy.
+
+  void set_limit(uint64_t bytes) { limit_ = bytes; }
+
+  bool is_healthy(Instant now) const { return !has_failed_ && (!awaited_since_ || now < *awaited_since_ + kPatience); }
+  // These two say whether the backlog is too large for more. The caller lets nothing wait unless is_healthy().
+  bool is_ahead_for_writes(uint64_t backlog) const { return backlog >= limit_ && credit_ <= 0; }
+  // Expiry and eviction stop at half of the limit, so they alone never make a client wait. They have a share of each
+  // batch for themselves, because busy clients would otherwise leave them nothing.
+  bool is_ahead_for_upkeep(uint64_t backlog) const { return backlog >= limit_ / 2 && upkeep_credit_ <= 0; }
+
+  // `backlog` does not have these bytes yet.
+  void added(uint64_t bytes, uint64_t backlog, bool is_upkeep) {
+    credit_ = backlog < limit_ ? 0 : credit_ - static_cast<int64_t>(bytes);
+    if (is_upkeep) upkeep_credit_ = backlog < limit_ / 2 ? 0 : upkeep_credit_ - static_cast<int64_t>(bytes);
+  }
+  void begin_waiting(Instant now) { awaited_since_ = now; }  // An empty queue has got events.
+  void published(uint64_t bytes, Instant now) {
+    // What was written during an outage is no debt, for paying it would stop the writes for as long again.
+    if (!is_healthy(now)) credit_ = upkeep_credit_ = 0;
+    credit_ = std::min<int64_t>(credit_, 0) + static_cast<int64_t>(bytes * 3 / 4);
+    upkeep_credit_ = std::min<int64_t>(upkeep_credit_, 0) + static_cast<int64_t>(bytes / 3);
+    has_failed_ = false;
+    awaited_since_ = now;
+  }
+  void failed() { has_failed_ = true; }
+  void drained() {
+    has_failed_ = false;
+    awaited_since_.reset();
+  }
+
+ private:
+  uint64_t limit_ = UINT64_MAX;
+  int64_t credit_ = 0, upkeep_credit_ = 0;  // A write that is larger than its credit leaves a debt.
+  bool has_failed_ = false;
+  std::optional<Instant> awaited_since_;  // None: no event waits.
+};
+
+}  // namespace cairn::server
