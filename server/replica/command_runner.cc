@@ -78,7 +78,7 @@ void CommandRunner::reassure_peers() {
   if (queues_.all().empty() || now < reassured_at_ + kReassureEvery || CAIRN_PLANTED("deadline-counts-queueing"))
     return;
   reassured_at_ = now;
-  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery))
+  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery, batches_.feed().holds_writes()))
     replica_.replies.still_queued(target);
 }
 
@@ -269,7 +269,7 @@ void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
 }
 
 bool CommandRunner::must_hold(const CommandCall& call) {
-  if ((call.spec->flags & kDenyOom) == 0) return false;
+  if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
   if (!replica_.admission.admits_writes(replica_.self)) return true;
   size_t bytes = 0;
   for (const std::string_view argument : call.argv) bytes += argument.size();

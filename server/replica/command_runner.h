@@ -110,7 +110,7 @@ class CommandRunner {
   void run_ready();
   void run_one(WaitingCommand& waiting);
   void tell_of_room();
-  // True: the write has to wait for memory, because flushes lag or because it is large and memory is short.
+  // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.
   bool must_hold(const CommandCall& call);
   void resume_behind();
 
