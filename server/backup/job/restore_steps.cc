@@ -197,7 +197,7 @@ class Restoration {
     if (live == kCursorKeyspace) return objection("SCAN needs the keyspace {}", name_of(saved));
     if (live_.import_of(live) != 0)
       return objection("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
-    if (order_.replace && Feed::decode(live_.feed(live)).is_on())
+    if (order_.replace && live_.level() < kFeedGapsLevel && Feed::decode(live_.feed(live)).is_on())
       return objection("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that", name_of(saved));
     // Applications select it by its number. A `default` with databases has the low ones.
     const uint32_t number = saved_.keyspace(saved).number;
