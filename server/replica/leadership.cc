@@ -12,6 +12,15 @@ using OrderKind = sharding::RangeOrder::Kind;
 constexpr Duration kTransferPutOffMax = 200 * kMillisecond;
 constexpr Duration kAfterChange = 5 * kMillisecond;
 constexpr Duration kAfterTransfer = 2 * kSecond;  // writes wait during each
+
+// Its callers run at the end of every turn while they wait. So it begins a turn only if the feed has written something,
+// or each end of a turn would ask for another.
+bool prepare_feed(CommandRunner& runner, bool hands_over) {
+  const size_t open_bytes = runner.batches().open_bytes();
+  const bool is_prepared = runner.batches().feed().prepare(hands_over);
+  if (runner.batches().open_bytes() != open_bytes) runner.begin_turn();
+  return is_prepared;
+}
 }  // namespace
 
 Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate& rule)
@@ -47,8 +56,7 @@ void Leadership::step(const consensus::Input& input) {
 bool Leadership::prepare_feed_for_transfer() {
   if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
   if (!directs()) return !replica_.feed.succession.is_unsettled;
-  runner_->begin_turn();
-  return batches().feed().prepare(true);
+  return prepare_feed(*runner_, true);
 }
 
 void Leadership::end_turn(bool gather) {
@@ -137,11 +145,7 @@ void Leadership::prepare_split() {
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!runner_->staged_rows().load()) return;
-  if (!replica_.shape.feed.empty()) {
-    const size_t open_bytes = batches().open_bytes();
-    if (!batches().feed().prepare()) return;
-    if (batches().open_bytes() != open_bytes) runner_->begin_turn();
-  }
+  if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();
