@@ -23,11 +23,12 @@ constexpr size_t kTroubleBytesMax = 200;
 // Each step costs two log entries, however few events it has. So a busy range gathers for longer than a quiet one. A
 // very large page shows that writes may be waiting for the publisher.
 Duration pause_after(const feeds::Page& page) {
-  constexpr size_t kBusyBytes = 512, kVeryLargeBytes = 48U << 10U;
-  constexpr Duration kGatherWhenBusy = 25 * kMillisecond, kGatherWhenAwaited = 2 * kMillisecond;
+  constexpr size_t kBusyRows = 4, kBusyBytes = 512, kVeryLargeBytes = 48U << 10U;
+  constexpr Duration kGatherWhenBusy = 30 * kMillisecond, kGatherWhenAwaited = 2 * kMillisecond;
   if (!page.is_last) return 0;
   const size_t bytes = page.event_bytes();
-  return bytes >= kVeryLargeBytes ? kGatherWhenAwaited : bytes >= kBusyBytes ? kGatherWhenBusy : kGatherEvents;
+  if (bytes >= kVeryLargeBytes) return kGatherWhenAwaited;
+  return page.rows.size() >= kBusyRows || bytes >= kBusyBytes ? kGatherWhenBusy : kGatherEvents;
 }
 
 std::string_view page_in(std::string_view reply) { return reply.starts_with('$') ? take_head(reply).text : ""; }
