@@ -117,8 +117,7 @@ def option(workspace):
     refused(call(node, "DELETE", "/v1/keyspaces/feeds"), 409, "--feed off")
     with node.client_connection() as client:
         client.pipeline([("SET", "session:1", 1), ("SET", "else", 1), ("RPUSH", "session:2", 1), ("DEL", "session:2")])
-        for command in (("FLUSHDB",), ("FLUSHALL",), ("CAIRN.IMPORT", "FOLLOW", "id", 0)):
-            expect(isinstance(client(*command), Error), "%s is allowed" % command[0])
+        expect(isinstance(client("CAIRN.IMPORT", "FOLLOW", "id", 0), Error), "a following import is allowed")
         await_events(node, {"(gap)": ["start"], "session:1": ["set"], "session:2": ["del"]})
         expect(metrics(node.admin)["cairn_feed_events_total"] == 2, "the count of events")
         client("SELECT", get(cluster, "/v1/keyspaces/feeds")["number"])
@@ -126,13 +125,50 @@ def option(workspace):
         expect(client("FLUSHDB") == b"OK", "the stream's keyspace is not flushed")
     await_events(node, {"(gap)": ["start"]})
     cairnd_at(node, "keyspace", "set", "default", "--feed-keep", "1s", "--feed-prefix", "")
-    for key in ("a", "b"):
-        ask(node, "SET", key, 1)
-        wait_for(lambda: entries(node) == [("set", key)], "a stream that is trimmed to its newest entry")
+    ask(node, "MSET", "{a}1", 1, "{a}2", 1)
+    wait_for(lambda: entries(node) == [("gap", "trimmed"), ("set", "{a}2")], "a stream that is trimmed to its newest entry")
     cairnd_at(node, "keyspace", "set", "default", "--feed", "off")
-    expect(ask(node, "SET", "late", 1) == b"OK" and ask(node, "FLUSHDB") == b"OK", "writes after the feed's end")
+    expect(ask(node, "SET", "late", 1) == b"OK", "a write after the feed's end")
+    wait_for(lambda: entries(node)[-1] == ("gap", "off"), "the gap at the feed's end")
     cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM)
-    wait_for(lambda: entries(node) == [("set", "b"), ("gap", "start")], "a gap where the feed was off")
+    wait_for(lambda: entries(node)[1:] == [("set", "{a}2"), ("gap", "off"), ("gap", "start")], "the gaps where the feed was off")
+
+
+def takeover(workspace):
+    """A feed trims its stream, so it asks before it takes one that an application has filled."""
+    cluster = Cluster(workspace.path, 1, SETTINGS).start()
+    node = cluster.nodes[0]
+    create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
+    ask(node, "XADD", STREAM, "1-0", "order", "first")
+    ask(node, "XADD", STREAM, "2-0", "order", "second")
+    words = [BINARY, "keyspace", "set", "default", "--feed", STREAM, "--address", "127.0.0.1:%d" % node.admin]
+    asked = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    expect(asked.returncode != 0 and "no feed has written" in asked.stderr, "it has not asked: %s" % asked.stderr)
+    expect(get(cluster, "/v1/keyspaces/default")["feed"] is None, "the refused feed has begun")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM, "--yes")
+    wait_for(lambda: entries(node) == [("gap", "trimmed"), ("gap", "start")], "the trimmed stream")
+
+
+def flushes(workspace):
+    """Each of the four ranges writes a gap. FLUSHALL also takes the stream away."""
+    node = with_feed(Cluster(workspace.path, 1, SETTINGS).start()).nodes[0]
+    expect(ask(node, "FLUSHDB") == b"OK", "FLUSHDB is refused")
+    write_each(node, ["first"])
+    await_events(node, {"(gap)": ["start"] + 4 * ["flush"], "first": ["set"]})
+    expect(ask(node, "FLUSHALL") == b"OK" and ask(node, "DBSIZE") == 0, "FLUSHALL is refused")
+    write_each(node, ["second"])
+    await_events(node, {"(gap)": ["start"] + 4 * ["flush"], "second": ["set"]})
+
+
+def transactions_under_load(workspace):
+    """The shares of MSET and DEL across ranges wait for the publisher like other writes."""
+    node = with_feed(Cluster(workspace.path, 1, SETTINGS).start()).nodes[0]
+    keys = ["%d" % i + "x" * 16000 for i in range(100)]
+    with node.client_connection() as client:
+        replies = client.pipeline([("MSET", *(word for key in keys for word in (key, 1))), ("DEL", *keys)] * 10)
+        expect(replies == [b"OK", len(keys)] * 10, "a write has failed")
+        wait_for(lambda: client("XLEN", STREAM) == 1 + 20 * len(keys), "all events")
+    expect(metrics(node.admin)["cairn_writes_held_total"] > 0, "no write has waited")
 
 
 def paths(workspace):
@@ -162,10 +198,11 @@ def databases(workspace):
     cluster = with_feed(Cluster(workspace.path, 1, {"cluster.sharding": "whole", "cluster.ranges": None}).start())
     with cluster.nodes[0].client_connection() as client:
         client.pipeline([("SET", "a", 1), ("MOVE", "a", 3), ("SELECT", 3), ("PEXPIRE", "a", 20), ("SET", "b", 1)])
-        for commands in ([("SWAPDB", 3, 4)], [("FLUSHDB",)], [("MULTI",), ("FLUSHDB",), ("EXEC",)], [("MULTI",), ("SWAPDB", 3, 4), ("EXEC",)]):
-            expect("with a feed" in str(client.pipeline(commands)[-1]) and client("GET", "b") == b"1", "%s is allowed" % commands)
     expected = [("set", "a"), ("move_from", "a"), ("move_to", "a", "3"), ("expire", "a", "3"), ("set", "b", "3"), ("expired", "a", "3")]
     wait_for(lambda: sorted(entries(cluster.nodes[0])[1:]) == sorted(expected), "the events of both databases")
+    with cluster.nodes[0].client_connection() as client:
+        client.pipeline([("SELECT", 4), ("MULTI",), ("SWAPDB", 3, 4), ("EXEC",), ("DEL", "b"), ("FLUSHDB",)])
+    wait_for(lambda: entries(cluster.nodes[0])[7:] == [("gap", "swap"), ("del", "b", "4"), ("gap", "flush")], "the gaps")
 
 
 def kills(workspace, count, least):
@@ -197,9 +234,51 @@ def kills(workspace, count, least):
     print("  %d kills, %d events: none lost, none doubled, each key's in order" % (count, sum(lengths.values())))
 
 
-def copy(workspace, rounds):
+def from_manual(pattern):
     with open(os.path.join(ROOT, "docs", "using", "feeds.md")) as page:
-        program = re.search(r"```python\n(.*?)```", page.read(), re.S).group(1)
+        return re.search(pattern, page.read(), re.S).group(1)
+
+
+def copier_words(node, file):
+    return ["/usr/bin/python3", "-c", from_manual(r"```python\n(.*?)```"), str(node.client), file]
+
+
+def copied(file):
+    with sqlite3.connect(file) as db:
+        has_table = db.execute("SELECT 1 FROM sqlite_master WHERE name = 'keys'").fetchone()
+        return dict(db.execute("SELECT * FROM keys")) if has_table else {}
+
+
+def manual(workspace):
+    """The commands and the program of the manual, beside a key that DUMP refuses and an application that flushes database 1."""
+    cluster = Cluster(workspace.path, 1, SETTINGS).start()
+    node, file = cluster.nodes[0], os.path.join(workspace.path, "copy.db")
+    cairnd_at(node, *from_manual(r"\ncairnd (keyspace create .*?)\n").split())
+    cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM)
+    write_each(node, ["small"])
+    await_events(node, {"(gap)": ["start"], "small": ["set"]})
+    with node.client_connection() as client:
+        client.pipeline([("SELECT", 1), ("FLUSHDB",)])
+    expect(ask(node, "XLEN", STREAM) == 2, "a flush of database 1 has deleted the stream")
+    with node.client_connection(60) as client:
+        for field in range(9):  # A reply has at most 256 MiB.
+            client("HSET", "oversized", field, b"x" * (30 << 20))
+        expect(isinstance(client("DUMP", "oversized"), Error), "the key is not too large")
+    copier = subprocess.Popen(copier_words(node, file), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    try:
+        wait_for(lambda: set(copied(file)) == {b"small", b"oversized"}, "the scan")
+        write_each(node, ["later"])
+        wait_for(lambda: b"later" in copied(file), "a later key")
+        expect(copied(file)[b"oversized"] is None, "the oversized key has a dump")
+        cairnd_at(node, "keyspace", "set", "default", "--feed", "off")
+        errors = copier.communicate(timeout=20)[1]
+        expect(copier.returncode == 1 and "oversized" in errors and "has ended" in errors, "the program has said: %s" % errors)
+    finally:
+        copier.kill()
+        copier.wait()
+
+
+def copy(workspace, rounds):
     cluster = Cluster(workspace.path, 3, SETTINGS).start()
     door, file, chance = cluster.nodes[0], os.path.join(workspace.path, "copy.db"), random.Random(2)
     ask(door, "MSET", *(word for i in range(300) for word in ("old%d" % i, i)))
@@ -207,7 +286,7 @@ def copy(workspace, rounds):
     expect(patch(door, "default", max_bytes=200_000, eviction="allkeys-random")[0] == 200, "the size limit")
 
     def start_copier():
-        return subprocess.Popen(["/usr/bin/python3", "-c", program, str(door.client), file], stdin=subprocess.DEVNULL)
+        return subprocess.Popen(copier_words(door, file), stdin=subprocess.DEVNULL)
 
     def write():
         with door.client_connection() as client:
@@ -217,11 +296,9 @@ def copy(workspace, rounds):
                                                 ("RENAME", key, names[0]), ("HSET", "h" + key, "f", 1)]) for key in names])
 
     def is_equal():
-        with door.client_connection() as client, sqlite3.connect(file) as db:
+        with door.client_connection() as client:
             keys = client("KEYS", "*")
-            if not db.execute("SELECT 1 FROM sqlite_master WHERE name = 'keys'").fetchone():
-                return False
-            return dict(zip(keys, client.pipeline([("DUMP", key) for key in keys]))) == dict(db.execute("SELECT * FROM keys"))
+            return dict(zip(keys, client.pipeline([("DUMP", key) for key in keys]))) == copied(file)
     copier = start_copier()
     try:
         for turn in range(rounds):
@@ -234,6 +311,8 @@ def copy(workspace, rounds):
             write()
             if turn == 1:
                 ask(door, "DEL", STREAM)
+            if turn == 0:
+                ask(door, "FLUSHDB")
             copier = start_copier()
             victim = cluster.nodes[turn % 3]
             victim.kill()
@@ -345,7 +424,6 @@ def backups(workspace):
     ask(node, "SET", STREAM, "away")
     write_each(node, keys)
     site.run("backup create")
-    site.run("backup restore --keyspace default --replace --yes", 1, "--feed off")
     site.run("backup restore --keyspace default --as copy --yes")
     restored = get(site, "/v1/keyspaces/copy")
     with node.client_connection() as client:
@@ -355,6 +433,17 @@ def backups(workspace):
     ask(node, "DEL", *keys)
     site.run("backup restore --keyspace default --yes")
     await_events(node, {"(gap)": ["deleted"], **{key: ["set", "del", "restore"] for key in keys}})
+    site.run("backup restore --keyspace default --replace --yes")
+    await_events(node, {"(gap)": ["deleted"] + ["flush"] * len(get(site, "/v1/ranges?keyspace=default")),
+                        **{key: ["set", "del", "restore", "restore"] for key in keys}})
+    # A whole backup also replaces the stream, by a copy that is older than what its readers have seen.
+    site.run("backup create")
+    newest = ask(node, "XREVRANGE", STREAM, "+", "-", "COUNT", 1)[0][0]
+    site.run("backup restore --replace --yes")
+    write_each(node, ["last"])
+    wait_for(lambda: "last" in by_key(node), "the feed after the restore")
+    later = [tuple(fields[1::2]) for _, fields in ask(node, "XRANGE", STREAM, b"(" + newest, "+")]
+    expect((b"gap", b"start") in later and (b"gap", b"flush") in later, "the gaps of the restore: %s" % later[:10])
 
 
 def imported_file(workspace):
@@ -396,6 +485,29 @@ def old_expiries(workspace):
     expect(commands < 250, "the next leader has run %d commands; 100,000 old keys take 500" % commands)
 
 
+def upgrade_with_queues(workspace, released):
+    """Changes wait in the queues of a release that has feeds. Each is published once, while the nodes are replaced."""
+    cluster = with_feed(Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start())
+    keys, first = ["k%d" % i for i in range(500)], cluster.nodes[0]
+    write_each(first, keys)
+    await_events(first, {"(gap)": ["start"], **{key: ["set"] for key in keys}})
+    hide = "redis.call('RENAME', KEYS[1], KEYS[2]) return redis.call('SET', KEYS[1], 'away')"
+    for node in cluster.nodes:
+        expect(ask(first, "EVAL", hide, 2, STREAM, "feed:hidden") == b"OK", "the stream is not hidden")
+        write_each(first, keys)
+        order(cluster, "/v1/ranges/%d/split" % get(cluster, "/v1/ranges?keyspace=default")[0]["id"])
+        expect(isinstance(ask(first, "FLUSHDB"), Error), "a flush is allowed beside an older build")
+        node.terminate()
+        node.binary = BINARY
+        node.start()
+        cluster.wait_ready()
+        expect(ask(first, "RENAME", "feed:hidden", STREAM) == b"OK", "the stream is not back")
+    await_events(first, {"(gap)": ["start"], **{key: 4 * ["set"] for key in keys}})
+    wait_for(lambda: ask(first, "FLUSHDB") == b"OK", "a flush at the new level", 30, 0.2)
+    expect(patch(first, "default", feed=None)[0] == 200, "the end of the feed")
+    wait_for(lambda: entries(first)[-1] == ("gap", "off"), "the last entry")
+
+
 def upgrade(workspace, released):
     cluster = Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start()
     create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
@@ -416,13 +528,15 @@ def upgrade(workspace, released):
 
 def main():
     runner = Runner(__doc__)
-    for check in (option, paths, databases, wrong_type, stream_away, recovery, backups, imported_file, copied_directory, full_disk):
+    for check in (option, takeover, flushes, paths, databases, transactions_under_load, wrong_type, stream_away, recovery, backups, imported_file,
+                  copied_directory, full_disk, manual):
         runner.check(check.__name__, check)
     runner.check("kills", lambda workspace: kills(workspace, *((20, 100_000) if runner.arguments.full else (2, 4000))))
     runner.check("copy", lambda workspace: copy(workspace, runner.rounds(3, 9)))
     if runner.arguments.full:
         runner.check("old_expiries", old_expiries)
     runner.check_with("CAIRND_RELEASED", "upgrade", upgrade)
+    runner.check_with("CAIRND_WITH_FEEDS", "released_queues", upgrade_with_queues)
     runner.finish()
 
 
