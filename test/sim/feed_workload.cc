@@ -4,6 +4,9 @@
 // Each element of a list names the events of the write that has added it, so a list is its own history. The other keys
 // are written once. Now and then the stream's key holds a string for some seconds, so that ranges split and merge while
 // their queues are long.
+//
+// A gap must be there when events may be missing, and must have a cause. In some lives the clients also flush the
+// keyspace. A flush takes the histories away, so those lives flush once more in the end and judge what follows.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -29,7 +32,7 @@ namespace {
 
 class FeedWorkload final : public ProtocolWorkload {
  public:
-  explicit FeedWorkload(Stage stage) : stage_(std::move(stage)) { begin_feed(); }
+  explicit FeedWorkload(Stage stage) : stage_(std::move(stage)), ending_(choose_ending()) { begin_feed(); }
 
   void drive(SimClient& client) override {
     if (reader_ == nullptr) reader_ = &client;
@@ -45,26 +48,31 @@ class FeedWorkload final : public ProtocolWorkload {
   std::map<std::string, uint64_t> counts() const override { return counts_; }
 
   std::vector<std::string> judge(SimClient& client) override {
-    const uint64_t seed = stage_.seed;
-    const auto ending = static_cast<Ending>(stage_.aim.choose(dimensions::kFeedEnding, seed % 8 == 0 ? 2 : seed % 2));
-    if (ending == Ending::kOverdueKeys) lose_leader_with_overdue_keys(client);
+    if (ending_ == Ending::kOverdueKeys) lose_leader_with_overdue_keys(client);
     (void)require(client, {{"SELECT", "0"}, {"EVAL", kMendStream, "2", kStream, kSavedStream}, select_source()});
-    if (ending == Ending::kLostWrite) lose_write(client);
+    if (ending_ == Ending::kLostWrite) lose_write(client);
+    if (ending_ == Ending::kFlush) wait(5 * kSecond);  // No earlier flush is on its way after that.
+    const size_t judged_from = ending_ == Ending::kFlush ? flush_and_write_again(client) : 0;
     wait(5 * kSecond);  // The last keys expire.
-    if (!stage_.run_until(stage_.world.now() + 60 * kSecond, [this] { return are_queues_empty(); }))
-      problems_.emplace_back("the queues of the feed do not become empty");
-    const Words stream =
-        texts_of(require(client, {{"SELECT", "0"}, {"XRANGE", kStream, "-", "+"}, select_source()}, 1));
+    const Words stream = read_complete_stream(client);
     if (followed_.size() > stream.size() || !std::equal(followed_.begin(), followed_.end(), stream.begin()))
       problems_.emplace_back("a reader has got other entries than the stream has in the end");
-    check_entries(client, stream);
+    check_causes_of_gaps(gaps_in(stream));
+    check_entries(client, stream, judged_from);
+    if (has_small_queues()) check_burst(client, read_complete_stream(client).size());
     check_no_rows_wait();
+    check_end_of_feed(client);
     return problems_;
   }
 
  private:
   using Words = std::vector<std::string>;
-  enum class Ending : uint8_t { kPlain, kLostWrite, kOverdueKeys };  // The order is that of dimensions::kFeedEnding.
+  enum class Ending : uint8_t {
+    kPlain,
+    kLostWrite,
+    kOverdueKeys,
+    kFlush
+  };  // The order is that of dimensions::kFeedEnding.
   static constexpr uint64_t kLists = 12;
   static constexpr size_t kWordsOfEntry = 5;  // They are its id, and two fields with their values.
   static constexpr const char *kStream = "{f}", *kSavedStream = "{f}saved", *kJobs = "jobs";
@@ -97,20 +105,58 @@ class FeedWorkload final : public ProtocolWorkload {
     return texts;
   }
 
+  Ending choose_ending() {
+    const uint64_t seed = stage_.seed, usual = seed % 8 == 0 ? 2 : seed % 8 == 2 ? 3 : seed % 2;
+    return static_cast<Ending>(stage_.aim.choose(dimensions::kFeedEnding, usual));
+  }
+  bool has_weak_durability() const {
+    return is_weak(stage_.choice.keyspace.replication.gate.value_or(server::AckGate()).mode);
+  }
+  bool has_small_queues() const {
+    return stage_.machines.front()->options().replica.feed_queue_bytes_max < (1U << 20U);
+  }
+  // Returns the reasons of the gaps from the word `from` of the stream on.
+  static Words gaps_in(const Words& stream, size_t from = 0) {
+    Words gaps;
+    for (size_t at = from; at + kWordsOfEntry <= stream.size(); at += kWordsOfEntry) {
+      if (stream[at + 2] == "gap") gaps.push_back(stream[at + 4]);
+    }
+    return gaps;
+  }
+  Words read_stream(SimClient& client) {
+    return texts_of(require(client, {{"SELECT", "0"}, {"XRANGE", kStream, "-", "+"}, select_source()}, 1));
+  }
+  Words read_complete_stream(SimClient& client) {
+    if (!stage_.run_until(stage_.world.now() + 60 * kSecond, [this] { return are_queues_empty(); }))
+      problems_.emplace_back("the queues of the feed do not become empty");
+    return read_stream(client);
+  }
+  // Returns the stream, which must have a gap with this reason from its word `from` on.
+  Words expect_gap(SimClient& client, size_t from, const std::string& reason) {
+    Words stream = read_complete_stream(client);
+    if (std::ranges::count(gaps_in(stream, from), reason) == 0)
+      problems_.push_back(fmt::format("the stream lacks the gap {}", reason));
+    return stream;
+  }
+
   void wait(Duration time) {
     stage_.world.after(time, [] {});
     stage_.run_until(stage_.world.now() + time, [] { return false; });
   }
 
-  void begin_feed() {
-    SimMachine& machine = *stage_.machines.front();
-    keyspace_ = *machine.node()->directory().keyspace_named(stage_.choice.keyspace.name);
+  void set_feed(SimMachine& machine, std::string_view stream) {
     const server::Feed feed{
-        .keep_ms = uint64_t{365} * 86'400'000, .classes = *server::parse_event_classes("A"), .stream = kStream};
+        .keep_ms = uint64_t{365} * 86'400'000, .classes = *server::parse_event_classes("A"), .stream = stream};
     machine.run_on_loop([&machine, id = keyspace_, text = feed.encode()] {
       machine.node()->admin().request({.kind = server::Request::Kind::kSetFeed, .slot = id.value, .text = text}, false,
                                       [](const std::string&) {});
     });
+  }
+
+  void begin_feed() {
+    SimMachine& machine = *stage_.machines.front();
+    keyspace_ = *machine.node()->directory().keyspace_named(stage_.choice.keyspace.name);
+    set_feed(machine, kStream);
     const auto has_begun = [&] {
       const server::Directory& directory = machine.node()->directory();
       const uint64_t id = server::Feed::decode(directory.feed(keyspace_)).id;
@@ -165,6 +211,7 @@ class FeedWorkload final : public ProtocolWorkload {
     const std::string list = list_key(random.below(kLists)), other = list_key(random.below(kLists));
     const std::string life_ms = std::to_string(random.between(20, 3000));
     const uint64_t dice = random.below(1000);
+    if (dice < 8 && ending_ == Ending::kFlush && !stopped_) return write(client, {{"FLUSHDB"}});
     if (dice < 300) return write(client, {{"RPUSH", list, "rpush"}});
     if (dice < 350) {  // It may be a long command.
       Words words{"RPUSH", list, "rpush"};
@@ -198,7 +245,7 @@ class FeedWorkload final : public ProtocolWorkload {
       const std::string key = new_single({"hset", "hexpire"}, {"hexpired", "del"});
       return write(client, {{"HSETEX", key, "PX", life_ms, "FIELDS", "1", "f", "v"}}, {key});
     }
-    const bool breaks = dice < 994;
+    const bool breaks = dice < 994 && !stopped_;
     counts_["(stream broken)"] += breaks ? 1 : 0;
     write(
         client,
@@ -216,7 +263,7 @@ class FeedWorkload final : public ProtocolWorkload {
       for (size_t at = 1; at + kWordsOfEntry <= texts.size(); at += kWordsOfEntry) {
         if (texts[at + 2] == "rpush" && texts[at + 4] != kJobs) ++pushes_seen_[newest = texts[at + 4]];
       }
-      if (newest.empty()) return;
+      if (newest.empty() || ending_ == Ending::kFlush) return;
       stage_.world.after(0, [this, &client, newest, least = pushes_seen_[newest]] {
         client.ask({"LRANGE", newest, "0", "-1"}, [this, newest, least](std::string_view elements) {
           const auto pushes = std::ranges::count_if(texts_of(elements), [](const auto& text) { return !text.empty(); });
@@ -240,6 +287,7 @@ class FeedWorkload final : public ProtocolWorkload {
   // A leader that is cut off takes a write, whose client leaves. The links heal as soon as another replica leads.
   void lose_write(SimClient& client) {
     wait(5 * kSecond);  // No other event follows that write.
+    const size_t words_before = read_stream(client).size();
     const std::string key = new_single({"set"});
     const auto leads = [&](const auto& machine) { return leads_key(*machine, key); };
     const auto leader = std::ranges::find_if(stage_.machines, leads);
@@ -251,7 +299,7 @@ class FeedWorkload final : public ProtocolWorkload {
       stage_.network.cut((*leader)->address(), other->address());
       stage_.network.cut(other->address(), (*leader)->address());
     }
-    client.ask({"SET", key, "v"}, [](std::string_view) {});
+    write(client, {{"SET", key, "v"}}, {key});
     wait(50 * kMillisecond);
     client.stay_at(nullptr);
     const auto has_taken_over = [&](const auto& machine) { return machine != *leader && leads(machine); };
@@ -259,6 +307,49 @@ class FeedWorkload final : public ProtocolWorkload {
                      [&] { return std::ranges::any_of(stage_.machines, has_taken_over); });
     stage_.network.heal_all();
     ++counts_["(write of a cut-off leader)"];
+    wait(5 * kSecond);
+    if (!singles_.at(key).is_acknowledged || require(client, {{"EXISTS", key}}) != ":0\r\n") return;
+    ++counts_["(write taken back)"];
+    const Words gaps = gaps_in(read_complete_stream(client), words_before);
+    if (std::ranges::count(gaps, "failover") + std::ranges::count(gaps, "overflow") == 0)
+      problems_.emplace_back("a failover has taken back a write, and no gap tells of it");
+  }
+
+  // Returns the number of words in the stream after the flush. All later events must be there.
+  size_t flush_and_write_again(SimClient& client) {
+    const size_t words_before = read_complete_stream(client).size();
+    (void)require(client, {{"FLUSHDB"}});
+    const size_t words_after = expect_gap(client, words_before, "flush").size();
+    singles_.clear();
+    for (int turn = 0; turn < 100; ++turn) {
+      act(client);
+      stage_.run_until(stage_.world.now() + 20 * kSecond, [&] { return client.idle(); });
+    }
+    return words_after;
+  }
+
+  // One pipeline has more events than all queues may hold. The stream is healthy, so none may be dropped.
+  void check_burst(SimClient& client, size_t words_before) {
+    constexpr size_t kWrites = 150;
+    std::vector<Words> commands;
+    for (size_t i = 0; i < kWrites; ++i) commands.push_back({"SET", fmt::format("{{burst}}{:0200}", i), "v"});
+    (void)require(client, commands);
+    const Words stream = read_complete_stream(client);
+    if (std::ranges::count(gaps_in(stream, words_before), "overflow") != 0 ||
+        stream.size() < words_before + kWrites * kWordsOfEntry)
+      problems_.emplace_back("a healthy feed has dropped events");
+  }
+
+  void check_end_of_feed(SimClient& client) {
+    const auto is_running = [](const auto& machine) { return machine->running(); };
+    Words stream;
+    for (int looks = 0; looks < 10 && (stream.empty() || stream.back() != "off"); ++looks) {
+      set_feed(**std::ranges::find_if(stage_.machines, is_running), "");
+      wait(1500 * kMillisecond);
+      stream = texts_of(
+          require(client, {{"SELECT", "0"}, {"XREVRANGE", kStream, "+", "-", "COUNT", "1"}, select_source()}, 1));
+    }
+    if (stream.empty() || stream.back() != "off") problems_.emplace_back("the feed has ended without a gap");
   }
 
   // The followers learn that many keys expired long ago, and compact. Their leader dies before it has deleted them all.
@@ -332,19 +423,26 @@ class FeedWorkload final : public ProtocolWorkload {
     if (*rows != 0) problems_.push_back(fmt::format("{} rows are left in the queues of the feed", *rows));
   }
 
-  void check_entries(SimClient& client, const Words& stream) {
-    std::map<std::string, Words> got;
-    for (size_t at = 0; at + kWordsOfEntry <= stream.size(); at += kWordsOfEntry)
-      got[stream[at + 2] == "gap" ? "" : stream[at + 4]].push_back(stream[at + 2] == "gap" ? stream[at + 4]
-                                                                                           : stream[at + 2]);
-    counts_["(entries)"] += stream.size() / kWordsOfEntry;
-    Words gaps = std::move(got[""]);
-    got.erase("");
-    may_drop_ = stage_.machines.front()->options().replica.feed_queue_bytes_max < (1U << 20U) &&
-                std::erase(gaps, "overflow") != 0;
-    counts_["(lives with gaps)"] += may_drop_ ? 1 : 0;
+  void check_causes_of_gaps(Words gaps) {
+    const std::map<std::string, bool> is_possible{
+        {"overflow", has_small_queues()}, {"failover", has_weak_durability()}, {"flush", ending_ == Ending::kFlush}};
+    for (const auto& [reason, possible] : is_possible) {
+      if (possible) counts_["(gaps: " + reason + ")"] += std::erase(gaps, reason);
+    }
     if (gaps != Words{"start"}) problems_.push_back(fmt::format("the stream has the gaps {}", gaps));
+  }
+
+  void check_entries(SimClient& client, const Words& stream, size_t from) {
+    std::map<std::string, Words> got;
+    for (size_t at = from; at + kWordsOfEntry <= stream.size(); at += kWordsOfEntry) {
+      if (stream[at + 2] != "gap") got[stream[at + 4]].push_back(stream[at + 2]);
+    }
+    counts_["(entries)"] += stream.size() / kWordsOfEntry;
+    const Words gaps = gaps_in(stream, from);
+    may_drop_ = std::ranges::count(gaps, "overflow") != 0;
     check_singles(client, got);
+    if (has_lost_write_ && !may_drop_ && std::ranges::count(gaps, "failover") == 0)
+      problems_.emplace_back("an acknowledged write is lost, and no gap tells of it");
     size_t moved = 0;
     for (uint64_t list = 0; list < kLists; ++list) {
       Words expected;
@@ -366,6 +464,7 @@ class FeedWorkload final : public ProtocolWorkload {
       const bool exists = require(client, {{"EXISTS", key}}) == ":1\r\n", expires = !single.last_events.empty();
       const bool was_written =
           exists || (expires && !got[key].empty()) || (single.is_acknowledged && stage_.choice.keeps_writes);
+      has_lost_write_ = has_lost_write_ || (single.is_acknowledged && !was_written);
       Words expected = was_written ? single.events : Words();
       if (was_written && !exists) expected.insert(expected.end(), single.last_events.begin(), single.last_events.end());
       compare(key, got, expected);
@@ -400,12 +499,13 @@ class FeedWorkload final : public ProtocolWorkload {
   }
 
   Stage stage_;
+  const Ending ending_;
   KeyspaceId keyspace_;
   SimClient* reader_ = nullptr;
   Words followed_;  // The words of all entries that the reader has got.
   std::map<std::string, uint64_t> pushes_seen_, counts_;
   std::map<std::string, Single> singles_;
-  bool stopped_ = false, may_drop_ = false;
+  bool stopped_ = false, may_drop_ = false, has_lost_write_ = false;
   uint64_t operations_ = 0, answered_ = 0;
   std::vector<std::string> problems_;
 };

@@ -146,7 +146,11 @@ class Life {
       o.whole = false;
       if (options_.mode == "series") o.replica.block_samples_min = static_cast<uint32_t>(r.between(2, 40));
       if (options_.mode == "cuts") o.export_page_bytes = r.between(100, 4000);
-      if (options_.mode == "feed" && r.chance(0.1)) o.replica.feed_queue_bytes_max = r.between(1000, 20000);
+      if (options_.mode == "feed" && aim.choose("small-queues", r.chance(0.2)))
+        o.replica.feed_queue_bytes_max = r.between(1000, 20000);
+      // With small pages every backlog takes several, and each is taken while the one before it is on its way.
+      if (options_.mode == "feed" && r.chance(0.5))
+        o.replica.feed_page_bytes = static_cast<uint32_t>(r.between(50, 2000));
       if (with_transactions() && r.chance(0.3)) o.wait_for_leader = r.between(200, 2000) * kMillisecond;
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;

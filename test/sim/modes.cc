@@ -38,10 +38,10 @@ std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
   } else if (!is_one_of(mode, {"quorum", "sites"})) {
     all.insert(all.end(), {dimensions::kWorkload, yes_or_no("follower-reads"), yes_or_no("eager-clients")});
   }
-  if (mode == "durability")
+  if (is_one_of(mode, {"durability", "feed"}))
     all.push_back({"durability", {server::kDurabilityNames.begin(), server::kDurabilityNames.end()}});
   if (mode == "quorum") all.push_back(dimensions::kQuorums);
-  if (mode == "feed") all.push_back(dimensions::kFeedEnding);
+  if (mode == "feed") all.insert(all.end(), {dimensions::kFeedEnding, yes_or_no("small-queues")});
   return all;
 }
 }  // namespace

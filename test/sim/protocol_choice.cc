@@ -101,7 +101,7 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     if (random.chance(0.4)) draw_durability(choice, random, aim);
     draw_transactions(choice, false, random);
   } else if (mode == "feed") {
-    if (random.chance(0.25)) draw_durability(choice, random, aim);
+    if (random.chance(0.25) || aim.restricts("durability")) draw_durability(choice, random, aim);
     draw_transactions(choice, random.chance(0.05), random);
     if (choice.keyspace.sharding == server::Sharding::kHash && random.chance(0.2))
       choice.keyspace.sharding = server::Sharding::kCompound;

@@ -165,8 +165,11 @@ Outcome Judge::repeat(Connection& plain, const Form& form, const Commands& unit,
   wrote = writes.get() != before;
   for (size_t i = 0; i < outcome.each.size(); ++i) {
     const Reply& reply = outcome.each[i];
-    if (unit[i].spec().name == "TS.DEL" && reply.type == ':' && reply.number == 0)
-      ++empty_deletions_[unit[i].words()[1]];
+    const std::string_view name = unit[i].spec().name;
+    const Words& words = unit[i].words();
+    if (name == "BITFIELD" && std::ranges::any_of(reply.items, &Reply::nil)) ++unnotified_.refused_bitfields[words[1]];
+    const bool swaps = name == "SWAPDB" && stage_.has_databases() && words.size() == 3 && words[1] != words[2];
+    unnotified_.needs_gap = unnotified_.needs_gap || (reply.text == "OK" && (swaps || name == "FLUSHDB"));
   }
   return outcome;
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "test/sim/crossing/coverage.h"
+#include "test/sim/crossing/feed_reader.h"
 #include "test/sim/crossing/forms.h"
 #include "test/sim/crossing/meanwhile.h"
 
@@ -61,8 +62,8 @@ class Judge {
 
   // Of a unit that was refused as a whole, the commands that were not the cause.
   Commands take_bystanders() { return std::exchange(bystanders_, {}); }
-  // Returns how many TS.DEL have deleted nothing on the plain node since the last call, for each key.
-  std::map<std::string, size_t> take_empty_deletions() { return std::exchange(empty_deletions_, {}); }
+  // Returns what the plain node has done without a notification since the last call.
+  UnnotifiedChanges take_unnotified() { return std::exchange(unnotified_, {}); }
   bool saw_failure() const { return failed_; }
   bool saw_transfer() const { return stage_.subject().has_transferred_since(began_); }
   bool saw_write_not_applied() const { return !last_not_applied_.empty(); }
@@ -101,7 +102,7 @@ class Judge {
   std::vector<Finding> findings_;
   Commands bystanders_;
   std::set<std::string> used_;
-  std::map<std::string, size_t> empty_deletions_;
+  UnnotifiedChanges unnotified_;
   size_t copies_ = 0;  // of the unit that was answered last
   bool failed_ = false;
   bool kill_follows_ = false;       // in the pipeline that is being judged

@@ -77,11 +77,24 @@ bool Trial::has(bool (Command::*trait)() const) const {
 
 bool Trial::flushes() const { return has(&Command::flushes); }
 
-// A feed refuses flushes and swaps, and CONFIG SET may end the notifications that it is compared with.
+// FLUSHALL deletes the stream, and CONFIG SET may end the notifications that the feed is compared with. A swap of the
+// neighbours' databases is left out where those may hold the stream.
 bool Trial::allows_feed() const {
-  const bool swaps = choices_.is(kMeanwhile, "SWAPDB") || choices_.is(kMeanwhile, "FLUSHDB") || form_.watches;
-  return FeedReader::fits(stage_) && !flushes() && !(swaps && stage_.has_databases()) &&
-         !choices_.is(kMeanwhile, "SWAPDB") && (last_ == nullptr || last_->name != "CONFIG");
+  const bool flushes_all = std::ranges::count(specs_, server::find_command("FLUSHALL")) != 0;
+  return FeedReader::fits(stage_) && !flushes_all && (stage_.has_databases() || !choices_.is(kMeanwhile, "SWAPDB")) &&
+         (last_ == nullptr || (last_->name != "CONFIG" && last_->name != "FLUSHALL"));
+}
+
+std::set<std::string> Trial::possible_gaps() const {
+  std::set<std::string> reasons;
+  if (flushes() || (stage_.has_databases() && choices_.is(kMeanwhile, "FLUSHDB"))) reasons.insert("flush");
+  if (stage_.has_databases() && (flushes() || form_.watches || choices_.is(kMeanwhile, "SWAPDB")))
+    reasons.insert("swap");
+  const bool changes_leaders =
+      meanwhile_->has(Meanwhile::kKills) || meanwhile_->has(Meanwhile::kReshapes) || choices_.is(kDoor, "loading node");
+  if (changes_leaders && is_weak(static_cast<server::Durability>(choices_.index(kDurability))))
+    reasons.insert("failover");
+  return reasons;
 }
 
 bool Trial::may_lose_writes() const {
@@ -408,8 +421,8 @@ void Trial::run(bool with_feed) {
 
   had_feed_ = with_feed && allows_feed();
   std::optional<FeedReader> feed;
-  if (had_feed_) feed.emplace(stage_);
-  judge_.take_empty_deletions();  // Those came before the feed.
+  if (had_feed_) feed.emplace(stage_, possible_gaps());
+  judge_.take_unnotified();  // Those came before the feed.
   std::optional<Listeners> listeners;
   std::optional<Happening> happening;
   {
@@ -445,7 +458,7 @@ void Trial::run(bool with_feed) {
   cluster.audit_files();
   const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
   listeners.reset();
-  if (feed) feed->finish(judge_.saw_failure() || allowance().anything, judge_.take_empty_deletions());
+  if (feed) feed->finish(judge_.saw_failure() || allowance().anything, judge_.take_unnotified());
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   write_to_moved_keys();

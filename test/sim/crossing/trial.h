@@ -24,6 +24,7 @@ class Trial {
   bool has(bool (Command::*trait)() const) const;
   bool flushes() const;
   bool allows_feed() const;
+  std::set<std::string> possible_gaps() const;
   bool may_lose_writes() const;
   Allowance allowance() const;
 
