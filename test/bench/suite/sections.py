@@ -78,7 +78,7 @@ FEATURES = {
     "fresh-merges": Section(long_scripts.fresh_merges, rounds=20),
     "fanout": Section(messages.fanout, rounds=3),
     "invalidation": Section(messages.invalidation, rounds=5),
-    "feed": Section(feeds.feed, rounds=3, seconds=2, before=None),
+    "feed": Section(feeds.feed, rounds=3, seconds=2, keys=1_000_000, before=None),
     "kill": Section(failover.kill, rounds=50),
     "pause": Section(failover.pause, rounds=30),
     "cut": Section(failover.cut, rounds=30),
