@@ -119,8 +119,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLiveUndoLevel,
      "a deleted keyspace can be restored while its clients keep running; the fence of a restore or an import also "
      "stops transactions across ranges that began before it"},
-    {kLargeFeedPagesLevel, "a feed publishes larger batches when it has a backlog"},
-    {kFeedGapsLevel, "FLUSHDB, SWAPDB and `--replace` write a `gap` into a feed instead of being refused"},
+    {kFeedGapsLevel,
+     "FLUSHDB, FLUSHALL and `--replace` write a `gap` into a [feed](../using/feeds.md) instead of being refused, and a "
+     "feed that ends says so in its stream"},
     {kListedChunksLevel,
      "the [chunks](../internals/decisions/long-strings.md) of an interrupted large write are deleted, also those that "
      "older builds left"},

@@ -83,7 +83,6 @@ inline constexpr uint32_t kLoadOriginsLevel = 23;
 inline constexpr uint32_t kFeedsLevel = 23;
 inline constexpr uint32_t kSnapshotCountsLevel = 23;
 inline constexpr uint32_t kLiveUndoLevel = 24;
-inline constexpr uint32_t kLargeFeedPagesLevel = 24;
 inline constexpr uint32_t kFeedGapsLevel = 24;
 inline constexpr uint32_t kListedChunksLevel = 24;
 
