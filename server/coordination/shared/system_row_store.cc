@@ -94,7 +94,7 @@ void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
 
 // A lease that was requested before a jump of the clock may have ended during a pause of this machine.
 Instant SystemRowStore::lease_end() const {
-  return lease_end_ > loop_.leases_void_until(kSharedLease) ? lease_end_ : 0;
+  return lease_end_ >= loop_.leases_void_until(kSharedLease) ? lease_end_ : 0;
 }
 
 // It asks again before the lease is over, so a busy node never waits.

@@ -50,6 +50,7 @@ TEST_CASE("a jump of the wall clock ends the lease on users and functions") {
   UnwellNode& node = cluster.nodes.at(1);
   server::ClusterWideValues& shared = *node->data_plane().router().hub().shared;
   cluster.wait([&] { return shared.currency() == Currency::kCurrent; }, "a lease");
+  cluster.h.run_for(10 * kMillisecond);
   node.clock->ahead_ms += 1000;
   node.running->session->on_input(request({"PING"}));
   CHECK(shared.currency() == Currency::kAsking);

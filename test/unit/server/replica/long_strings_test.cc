@@ -339,7 +339,10 @@ TEST_CASE("chunks that were flushed before a crash are removed after it") {
     REQUIRE(c.h.run_until([&] { return n.node->data_plane().counters().replica.chunk_bytes.get() > 2000; }));
     const LogIndex written = Cluster::replica(n).applied();
     Cluster::replica(n).tablet().flush();
-    REQUIRE(c.h.run_until([&] { return Cluster::replica(n).tablet().flushed().index >= written; }));
+    REQUIRE(c.h.run_until([&] {
+      c.h.machine.background.run_one();  // The harness would run the flush only when the write has ended.
+      return Cluster::replica(n).tablet().flushed().index >= written;
+    }));
     REQUIRE(n.take().empty());
     c.restart();
     CHECK(c.chunk_rows(*c.leader()) == 25);
