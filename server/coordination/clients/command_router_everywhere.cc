@@ -1,6 +1,8 @@
 // Commands on all keys, which many ranges answer together, and requests to the system range.
 #include <algorithm>
+#include <array>
 #include <memory>
+#include <set>
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
@@ -44,6 +46,20 @@ bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& 
 RangeBroadcast::Part count_of(const sharding::RangeMap::Span& span, bool of_one_database) {
   if (span.generation > 1) return {&kCountGenerationCommand, {std::to_string(span.generation)}};
   return {of_one_database ? &kCountDatabaseCommand : &kCountKeysCommand};
+}
+
+using KeyCountDone = std::function<void(uint64_t)>;
+
+// `done` gets `found` plus the number of these keys that hold a stream.
+void count_streams(RangeRouter& router, KeyspaceId keyspace, std::set<std::string> keys, uint64_t found,
+                   const KeyCountDone& done) {
+  if (keys.empty()) return done(found);
+  const std::string key = std::move(keys.extract(keys.begin()).value());
+  const std::array<std::string_view, 2> argv{"TYPE", key};
+  router.ask({find_command("TYPE"), argv, {keyspace, sharding::key_slot(key)}, 2, {}},
+             [=, &router](std::string_view type) {
+               count_streams(router, keyspace, keys, found + (type == "+stream\r\n" ? 1 : 0), done);
+             });
 }
 
 bool has_merge_under_way(const Directory& directory, KeyspaceId keyspace) {
@@ -147,16 +163,35 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
   // A count asks only one replica of a convergent range, which may lack keys that the flush would find.
   if (consensus::is_convergent(keyspace) || ((takes_all || flush.place.database == 0) && indexes_.has_named(keyspace)))
     return done(true);
-  RangeBroadcast all{{find_command("DBSIZE"), {}, flush.place, flush.proto, flush.target}, kNever, {}, {}};
-  all.call.place.keyspace = keyspace;
-  all.call.target.consistency = Consistency::kDefault;
   const bool of_one_database = !takes_all && is_default(keyspace) && has_databases(*this);
-  all.part_for = [of_one_database](const sharding::RangeMap::Span& span) { return count_of(span, of_one_database); };
-  all.done = [=, this, done = std::move(done)](const std::vector<std::string>& counts, std::string_view error) {
-    const bool is_empty = error.empty() && std::ranges::count(counts, ":0\r\n") == std::ssize(counts);
+  const auto count_keys = [=, this](const KeyCountDone& counted) {
+    RangeBroadcast all{{find_command("DBSIZE"), {}, flush.place, flush.proto, flush.target}, kNever, {}, {}};
+    all.call.place.keyspace = keyspace;
+    all.call.target.consistency = Consistency::kDefault;
+    all.part_for = [of_one_database](const sharding::RangeMap::Span& span) { return count_of(span, of_one_database); };
+    all.done = [counted](const std::vector<std::string>& counts, std::string_view error) {
+      uint64_t sum = 0;
+      for (std::string_view count : counts) sum += static_cast<uint64_t>(take_head(count).number);
+      counted(error.empty() ? sum : UINT64_MAX);
+    };
+    ask_all(loop_, ranges_, range_router_, std::move(all));
+  };
+  const auto go_on = [=, this, done = std::move(done)](bool is_empty) {
     is_empty ? flush_removes_any(flush, keyspaces, done) : done(true);
   };
-  ask_all(loop_, ranges_, range_router_, std::move(all));
+  // A feed makes its stream again right after a FLUSHALL. If that key counted, the next FLUSHALL of a cluster client
+  // would take a backup of it, which would hide the good one. The keys are counted again when the streams are known to
+  // exist, because the first count may have found another key in the place of a stream.
+  std::set<std::string> streams;
+  for (const KeyspaceId id : hub_.keyspaces.with_feed) {
+    const Feed feed = Feed::decode(node_.directory.feed(id));
+    if (takes_all && feed.is_on() && feed.keyspace == keyspace) streams.emplace(feed.stream);
+  }
+  count_keys([=, this](uint64_t keys) {
+    if (keys == 0 || keys > streams.size()) return go_on(keys == 0);
+    count_streams(range_router_, keyspace, streams, 0,
+                  [=](uint64_t existing) { count_keys([=](uint64_t again) { go_on(again <= existing); }); });
+  });
 }
 
 void CommandRouter::flush_after_backup(const CommandCall& call) {

@@ -232,13 +232,33 @@ def a_deletion_is_undone_beside_clients(workspace):
         site.run("keyspace delete carts --yes")
         site.send([*(("SET", "cart:%d" % number, "stray") for number in range(20)), ("SELECT", 2), ("SET", "stray", 1)])
         site.run(restore + choice, 1, "Give --replace")
-        site.run(restore + choice + " --replace", 2, "with its prefixes or its number")
+        question = site.run(restore + choice + " --replace", 2, "with its prefixes or its number")
+        expect("If db2 has that number, it is deleted" in question, question)
         site.run(restore + choice + " --replace --yes")
         expect_undone(other)
         expect(site.get("backups")[0]["keys"] == 22, "the safety backup lacks what was removed: %s" % site.get("backups")[0])
     site.run("keyspace delete carts --yes")
     site.recipe("Bring back a deleted keyspace", {"--replace": "--replace --yes"})
     expect_undone(b"old")
+    site.run("keyspace delete carts --yes")
+    site.run("keyspace create europe --prefix cart:eu: --number 100 --ranges 1")
+    site.run(restore + "--keyspace carts", 1, "overlaps with the prefix")
+    expect("carts" not in str(site.get("keyspaces")), "a refused restore has made its keyspace")
+
+
+def a_feed_hides_no_backup(workspace):
+    """A feed makes its stream again after each FLUSHALL. That key is not worth a backup, but any other one is."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.ranges": 2})
+    site.run("keyspace create feeds --prefix feed: --number 100 --ranges 1")
+    site.run("keyspace set default --feed feed:main")
+    site.run("backup schedule --before-flush")
+    site.send(list(strings(100)))
+    for _ in range(3):
+        wait_for(lambda: site.call("EXISTS", "feed:main") == 1, "the stream")
+        site.send([("FLUSHALL",)])
+    expect([backup["keys"] for backup in site.get("backups")] == [101], "the backups: %s" % site.get("backups"))
+    site.send([("SET", "feed:other", 1), ("FLUSHALL",)])
+    expect(len(site.get("backups")) == 2, "a key beside the stream was flushed without a backup")
 
 
 def a_later_rule_blocks_only_its_own_keys(workspace):
@@ -544,7 +564,7 @@ def main():
     global RUNNER
     RUNNER = Runner(__doc__)
     checks = [flushall_is_undone, databases_of_one_range, nothing_goes_without_its_backup, a_deleted_keyspace_returns,
-              latest_is_not_the_mistake, a_deletion_is_undone_beside_clients, a_later_rule_blocks_only_its_own_keys,
+              latest_is_not_the_mistake, a_deletion_is_undone_beside_clients, a_feed_hides_no_backup, a_later_rule_blocks_only_its_own_keys,
               replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
               the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
