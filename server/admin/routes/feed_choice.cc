@@ -51,10 +51,15 @@ std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& w
   return Feed{.keep_ms = *keep_ms, .classes = *classes, .stream = stream, .prefix = prefix}.encode();
 }
 
-// The stream of a feed begins with a gap, and that of a feed which has ended has one as its last entry.
+// The stream of a feed begins with a gap, and ends with an event or a gap. An application may have gone on writing to
+// the stream of a feed that has ended, so the first entry alone proves nothing.
 bool is_of_application(std::string_view first_and_last) {
+  constexpr std::string_view kOneEntry = "*1\r\n*2\r\n", kEventField = "\r\n$5\r\nevent\r\n";
   constexpr std::string_view kGapFields = "*4\r\n$5\r\nevent\r\n$3\r\ngap\r\n$6\r\nreason\r\n";
-  return first_and_last.starts_with("*1") && !first_and_last.contains(kGapFields);
+  if (!first_and_last.starts_with(kOneEntry)) return false;
+  const std::string_view last = first_and_last.substr(first_and_last.rfind(kOneEntry));
+  const bool ends_with_event = last.contains(kEventField) && last.contains("\r\n$3\r\nkey\r\n");
+  return !last.contains(kGapFields) && !(ends_with_event && first_and_last.contains(kGapFields));
 }
 
 // `done` gets what is lost if a feed takes over this stream, or nothing. A feed leaves a key of another type alone.

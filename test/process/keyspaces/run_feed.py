@@ -147,6 +147,11 @@ def takeover(workspace):
     expect(get(cluster, "/v1/keyspaces/default")["feed"] is None, "the refused feed has begun")
     cairnd_at(node, "keyspace", "set", "default", "--feed", STREAM, "--yes")
     wait_for(lambda: entries(node) == [("gap", "trimmed"), ("gap", "start")], "the trimmed stream")
+    cairnd_at(node, "keyspace", "set", "default", "--feed", "off")
+    wait_for(lambda: entries(node)[-1] == ("gap", "off"), "the end of the feed")
+    ask(node, "XADD", STREAM, "*", "order", "third")
+    asked = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    expect(asked.returncode != 0 and "no feed has written" in asked.stderr, "it has not asked for the stream of an ended feed: %s" % asked.stderr)
 
 
 def flushes(workspace):
