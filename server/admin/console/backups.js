@@ -106,7 +106,7 @@ $("restore-form").addEventListener("submit", (event) => {
     chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
     shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the present ones too.",
     keepsStrays = chosen.as || chosen.keyspace === "default",
-    strays = keepsStrays ? "" : " Keys written with the prefixes or the number of a deleted keyspace go too.",
+    strays = keepsStrays ? "" : " A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
     names = chosen.as || chosen.keyspace || "all keyspaces of the backup",
     question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${shared}${strays}`;
   $("restore-form").hidden = true;

@@ -287,7 +287,21 @@ class Restoration {
       CAIRN_TRY_VOID(live ? check_existing(id, *live) : check_absent(id));
     }
     for (const auto& [prefix, id] : missing_rules()) {
+      CAIRN_TRY_VOID(check_no_overlap(prefix, id));
       if (!removes_strays()) CAIRN_TRY_VOID(check_prefix_free(prefix, id));
+    }
+    return {};
+  }
+
+  // The planner would refuse such a rule only after the restore has made its keyspace.
+  Result<void> check_no_overlap(const std::string& prefix, KeyspaceId saved) const {
+    for (const auto& [id, record] : live_.keyspaces()) {
+      for (const PrefixRule& rule : record.rules) {
+        if (!rule.prefix.starts_with(prefix) || (rule.prefix == prefix && record.name == name_of(saved))) continue;
+        return objection(
+            "the prefix {} of {} overlaps with the prefix {} of keyspace {}. Restore with --keyspace and --as",
+            sharding::quoted(prefix), name_of(saved), sharding::quoted(rule.prefix), record.name);
+      }
     }
     return {};
   }

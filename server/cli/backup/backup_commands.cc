@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 
 #include "server/admin/routes/backups_json.h"
@@ -170,15 +171,40 @@ Result<json> chosen_backup(const OperatorCall& call) {
                "the store has no backup up to that time. The oldest is of " + moment_cell(all.back().at("at_ms"))};
 }
 
+// Says what a restore clears away to bring back the keyspaces of `restored` that the cluster lacks. `saved` has the
+// names of all keyspaces of the backup, and `present` is the cluster's list.
+std::string clearing_text(const json& restored, const json& saved, const json& present) {
+  std::vector<std::string> missing, numbered;
+  for (const json& name : restored) {
+    const auto has_name = [&](const json& keyspace) { return keyspace.at("name") == name; };
+    if (std::ranges::none_of(present, has_name)) missing.push_back(name.get<std::string>());
+  }
+  for (const json& keyspace : present) {
+    const auto name = keyspace.at("name").get<std::string>();
+    const std::string usual = "db" + value_cell(keyspace.at("number"));
+    if ((name == usual || name.starts_with(usual + "-")) && std::count(saved.begin(), saved.end(), name) == 0)
+      numbered.push_back(name);
+  }
+  if (missing.empty()) return {};
+  std::string text = fmt::format(
+      ". The cluster lacks {}, so keys that clients have written with its prefixes or its number go too, and default "
+      "may take no writes meanwhile",
+      fmt::join(missing, ", "));
+  if (!numbered.empty()) text += fmt::format(". If {} has that number, it is deleted", fmt::join(numbered, " or "));
+  return text;
+}
+
 // Names all that a restore with --replace is going to replace. `which` describes the backup.
-std::string replacement_text(const CliInput& input, const json& backup, const std::string& which) {
-  const std::string names = input.text("--as", input.text("--keyspace", value_cell(backup.at("keyspaces"))));
+Result<std::string> replacement_text(const OperatorCall& call, const json& backup, const std::string& which) {
+  const CliInput& input = call.input;
+  const json& saved = backup.at("keyspaces");
+  const std::string names = input.text("--as", input.text("--keyspace", value_cell(saved)));
   std::string text = fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, which);
   if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
-  if (!input.has("--as") && names != "default")
-    text += ". If a keyspace was deleted, keys that clients have since written with its prefixes or its number go too";
-  return text;
+  if (input.has("--as")) return text;
+  CAIRN_TRY(const json present, call.client.get("/v1/keyspaces"));
+  return text + clearing_text(input.has("--keyspace") ? json::array({names}) : saved, saved, present);
 }
 
 Result<void> restore_saved(const OperatorCall& call) {
@@ -189,9 +215,12 @@ Result<void> restore_saved(const OperatorCall& call) {
   CAIRN_TRY(const json backup, chosen);
   const auto id = backup.at("id").get<std::string>();
   const std::string keys = backup.at("keys").is_null() ? "an unknown number of" : value_cell(backup.at("keys"));
-  const std::string which =
-      fmt::format("backup {} of {}, with {} keys in all", id, moment_cell(backup.at("at_ms")), keys);
-  if (call.input.has("--replace")) CAIRN_TRY_VOID(call.confirm(replacement_text(call.input, backup, which)));
+  const std::string which = fmt::format("backup {} of {}, with {} {} in all", id, moment_cell(backup.at("at_ms")), keys,
+                                        keys == "1" ? "key" : "keys");
+  if (call.input.has("--replace")) {
+    CAIRN_TRY(const std::string question, replacement_text(call, backup, which));
+    CAIRN_TRY_VOID(call.confirm(question));
+  }
   call.tell("restoring " + which);
   return run_backup_job(call, "POST", "/v1/backups/" + url_text(id) + "/restore");
 }
