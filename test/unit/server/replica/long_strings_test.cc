@@ -51,12 +51,13 @@ struct Cluster {
     const auto found = std::find_if(h.nodes.begin(), h.nodes.end(), [](auto& n) { return replica(n.second).leads(); });
     return found == h.nodes.end() ? nullptr : &found->second;
   }
-  // Requires: the cluster has one node.
   void restart() {
-    h.stop("one:7379");
-    h.start(small_chunks("one"));
+    std::vector<NodeOptions> all;
+    for (const auto& [address, n] : h.nodes) all.push_back(n.options);
+    for (const NodeOptions& options : all) h.stop(options.addresses.peer);
+    for (const NodeOptions& options : all) h.start(options);
     REQUIRE(h.run_until([&] { return leader() != nullptr; }));
-    h.run_for(kSecond);
+    h.run_for(5 * kSecond);
   }
   std::string ask(HarnessNode& n, const std::vector<std::string>& argv) {
     n.session->on_input(request(argv));
@@ -329,20 +330,19 @@ TEST_CASE("chunks of a field that a leader left behind are removed by the next o
 }
 
 TEST_CASE("chunks that were flushed before a crash are removed after it") {
-  Cluster c({"one"});
+  Cluster c({"one", "two", "three"});
+  c.h.frame_delay = 5 * kMillisecond;  // So the write takes most of a second.
   CHECK(c.ask(*c.leader(), {"HSET", "h", "named", text(400)}) == ":1\r\n");
   // The first restart also lets the scan for older chunks end, so only the list can tell of the later ones.
   for (const std::vector<std::string>& write : std::vector<std::vector<std::string>>{
            {"SET", "k", text(20'000)}, {"SET", "k", text(20'000)}, {"HSET", "h", "f", text(20'000)}}) {
     HarnessNode& n = *c.leader();
+    const LogIndex before = Cluster::replica(n).applied();
     n.session->on_input(request(write));
     REQUIRE(c.h.run_until([&] { return n.node->data_plane().counters().replica.chunk_bytes.get() > 2000; }));
-    const LogIndex written = Cluster::replica(n).applied();
-    Cluster::replica(n).tablet().flush();
-    REQUIRE(c.h.run_until([&] {
-      c.h.machine.background.run_one();  // The harness would run the flush only when the write has ended.
-      return Cluster::replica(n).tablet().flushed().index >= written;
-    }));
+    for (auto& [address, node] : c.h.nodes) Cluster::replica(node).tablet().flush();
+    c.h.run_for(100 * kMillisecond);
+    for (auto& [address, node] : c.h.nodes) REQUIRE(Cluster::replica(node).tablet().flushed().index > before);
     REQUIRE(n.take().empty());
     c.restart();
     CHECK(c.chunk_rows(*c.leader()) == 25);
