@@ -100,6 +100,7 @@ void FeedPublisher::taken(RangeId range, const FeedQueue::Turn& turn, std::strin
   done(has_more ? std::optional(kGatherEvents) : std::nullopt);
 }
 
+// NOLINTBEGIN(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer does not see that a std::function frees its target
 void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done) {
   FeedQueue& queue = *queue_of(range);
   feeds::Delivery delivery = delivery_of(range, queue);
@@ -152,6 +153,7 @@ void FeedPublisher::tend(RangeId range, Done done) {
   }
   all->end(true);
 }
+// NOLINTEND(clang-analyzer-cplusplus.NewDeleteLeaks)
 
 void FeedPublisher::tend_stream(RangeId range, bool has_untold_ends, Done done) {
   FeedQueue* queue = queue_of(range);
