@@ -39,7 +39,9 @@ def cut_leader_is_replaced(lab):
     wait_for(lambda: lab.run(old, "GET", "k") == b"after the cut", "the old leader has the new value")
 
 
-def one_direction_is_cut(lab):
+def one_direction_is_cut(workspace):
+    """This needs a new cluster. After an earlier cut, the leader might hand its range over just as the follower is cut."""
+    lab = Lab(workspace.sub("demo"), "--sharding", "whole")
     lab.wait_well()
     leader = wait_for(lambda: lab.leader(1), "a leader")
     held = ask(lab.admin(), "GET", "/v1/ranges?key=k").json()["id"]
@@ -118,8 +120,7 @@ def nodes_pause_die_and_return(lab):
 
 def switches(workspace):
     lab = Lab(workspace.sub("demo"), "--sharding", "whole")
-    for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, one_direction_is_cut,
-                 nodes_pause_die_and_return):
+    for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, nodes_pause_die_and_return):
         step(lab)
     pids = [lab.pid(node) for node in (1, 2, 3)]
     lab("pause", 3)
@@ -299,7 +300,7 @@ def page(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (switches, two_elections, added_node, guards, refused_labs, page):
+    for check in (switches, one_direction_is_cut, two_elections, added_node, guards, refused_labs, page):
         runner.check("lab_" + check.__name__, check)
     runner.finish()
 
