@@ -100,7 +100,8 @@ void overwrite(EvalContext& ctx, KeyAccess& key, std::string_view value, uint64_
   const bool due = expire_ms != 0 && expire_ms <= ctx.rows.deletes_by_ms();
   if (due) {
     if (!key.found()) notify(ctx, kNewKeyEvent, "new", key.user_key());
-    key.drop();
+    // The deletion of an absent key tells watchers and caches of the write, whether or not the key had to be loaded.
+    key.found() ? key.drop() : ctx.rows.remove(key.meta_key());
   } else {
     key.put_string(value, {}, expire_ms);
   }

@@ -188,6 +188,16 @@ TEST_CASE("a transaction writes long strings and reads them, and all of it or no
   CHECK(c.chunk_rows(n) == 32 + 13);  // what it wrote on the way is gone
 }
 
+TEST_CASE("a SET whose expiry has passed counts as a write also if it knows that the key is absent") {
+  Cluster c({"one"});
+  HarnessNode& n = *c.leader();
+  CHECK(c.ask(n, {"WATCH", "k"}) == kOk);
+  CHECK(c.ask(n, {"SET", "k", text(300), "NX", "PXAT", "1"}) == kOk);
+  CHECK(c.ask(n, {"MULTI"}) == kOk);
+  CHECK(c.ask(n, {"GET", "k"}) == "+QUEUED\r\n");
+  CHECK(c.ask(n, {"EXEC"}) == "*-1\r\n");
+}
+
 TEST_CASE("commands that follow on the same key wait for a long string, FLUSHALL makes it start afresh") {
   Cluster c({"one"});
   HarnessNode& n = *c.leader();
