@@ -125,6 +125,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kListedChunksLevel,
      "the [chunks](../internals/decisions/long-strings.md) of an interrupted large write are deleted, also those that "
      "older builds left"},
+    {kNodeNamesLevel, "nodes have [names](running.md#names-of-nodes)"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

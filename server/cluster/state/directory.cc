@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <vector>
 
 #include "base/checksum.h"
 #include "base/codec.h"
@@ -126,9 +127,10 @@ std::string NodeRecord::encode() const {
   put_u8(out, static_cast<uint8_t>(membership));
   put_bytes(out, zone);
   put_varint(out, leaves_with);
-  if (!cluster_address.empty() || !addresses.tls.empty() || !machine.empty()) put_bytes(out, cluster_address);
-  if (!addresses.tls.empty() || !machine.empty()) put_bytes(out, addresses.tls);
-  if (!machine.empty()) put_bytes(out, machine);
+  // Later levels have added these fields. The empty ones at the end are left out, as older builds do.
+  std::vector<std::string_view> added{cluster_address, addresses.tls, machine, name};
+  while (!added.empty() && added.back().empty()) added.pop_back();
+  for (const std::string_view field : added) put_bytes(out, field);
   return out;
 }
 std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
@@ -148,6 +150,7 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
   if (in.ok() && !in.at_end()) r.cluster_address = in.bytes();
   if (in.ok() && !in.at_end()) r.addresses.tls = in.bytes();
   if (in.ok() && !in.at_end()) r.machine = in.bytes();
+  if (in.ok() && !in.at_end()) r.name = in.bytes();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }

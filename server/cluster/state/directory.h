@@ -63,6 +63,7 @@ struct NodeRecord {
   uint64_t leaves_with = 0;          // replicas that it had when it began to leave
   std::string cluster_address = {};  // of its cluster port; empty: it has none
   std::string machine = {};          // It is recorded from kMachinesLevel on. Empty: the node names none.
+  std::string name = {};             // It is recorded from kNodeNamesLevel on. Empty: the node has reported none.
   // The slot map and MOVED name this one to a connection of that kind. Empty: the node has no port for it.
   const std::string& map_address(bool tls) const;
   bool guesses_cluster_clients() const;  // some of them are sent to a port that others use too

@@ -13,7 +13,7 @@ from harness.operations import call, get, join, merge, order, post, wait_whole
 from harness.resp import Error
 from harness.runner import Runner
 
-LEVEL = 24
+LEVEL = 25
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
