@@ -23,6 +23,7 @@ json schema_of_parameter(const Parameter& parameter) {
       for (std::string choice; std::getline(text, choice, '|');) choices.push_back(choice);
       return {{"type", "string"}, {"enum", choices}};
     }
+    case ParameterKind::kNode: return {{"type", {"integer", "string"}}};
     case ParameterKind::kText:
     case ParameterKind::kBytes: break;
   }

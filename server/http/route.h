@@ -23,6 +23,7 @@ enum class ParameterKind : uint8_t {
   kText,
   kChoice,  // one of `choices`
   kBytes,   // anything, percent-encoded: a key
+  kNode,    // the number or the name of a node; the router replaces a name by its number
 };
 
 struct Parameter {

@@ -84,6 +84,7 @@ std::optional<Problem> check_value(const Parameter& parameter, const std::string
                    .field = std::string(parameter.name)};
   };
   switch (parameter.kind) {
+    case ParameterKind::kNode:
     case ParameterKind::kNumber: {
       const bool digits = !value.empty() && value.size() <= kNumberDigitsMax &&
                           std::all_of(value.begin(), value.end(), [](char c) { return c >= '0' && c <= '9'; });
