@@ -60,14 +60,18 @@ async function awaitRecovery(half, behind) {
     async () => replicaOn(await awaitElection(subject, before), behind)?.last > index,
   );
   const after = await awaitElection(subject, before),
-    elected = leaderIn(after).node;
+    recording = recordEvents(subject, "An election", before, after);
+  // On a busy machine further elections may follow the first, when both nodes have the entry. So the present leader
+  // need not be the node that took over.
+  const wins = recording.steps.filter(({ kind, term }) => kind === "leader" && term > leaderIn(before).term);
+  const elected = (wins.toSorted((one, other) => one.term - other.term)[0] ?? leaderIn(after)).node;
   return {
     ...half,
     after,
     elected,
     name: PROTOCOLS[subject.protocol],
     way: WAYS[subject.protocol],
-    recording: recordEvents(subject, "An election", before, after),
+    recording,
     value: replyText(await until("a read", () => run(behind, subject.keyspace, "GET", "k"))),
   };
 }
