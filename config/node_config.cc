@@ -7,6 +7,7 @@
 
 #include "config/disk_budget.h"
 #include "config/memory_budget.h"
+#include "config/node_name.h"
 #include "config/sources.h"
 #include "config/text.h"
 
@@ -32,31 +33,45 @@ size_t edit_distance(std::string_view a, std::string_view b) {
 
 using Origin = std::function<std::string(std::string_view key)>;
 
-// What can be reached from other machines needs secrets.
+// Returns "`a`", "`a` and `b`", or "`a`, `b` and `c`".
+std::string listed_keys(const std::vector<std::string>& keys) {
+  std::string text;
+  for (size_t i = 0; i < keys.size(); ++i)
+    text += (i == 0 ? "`" : i + 1 == keys.size() ? " and `" : ", `") + keys[i] + "`";
+  return text;
+}
+
+// The key and the address of each port that is not off or derived.
+std::vector<std::pair<std::string, std::string>> bindings_of(const NodeConfig& config) {
+  std::vector<std::pair<std::string, std::string>> bindings = {
+      {"client.listen", config.client_listen},
+      {"client.tls_listen", config.client_tls_listen},
+      {"client.sentinel_listen", config.client_sentinel_listen},
+      {"client.internal_listen", config.internal.listen},
+      {"client.internal_cluster_listen", config.internal.cluster_listen},
+      {"peer.listen", config.peer_listen},
+      {"admin.listen", config.admin_listen},
+      {"client.cluster_listen", config.client_cluster_listen}};
+  std::erase_if(bindings, [](const auto& binding) { return binding.second == "off" || binding.second == "auto"; });
+  return bindings;
+}
+
+// What can be reached from other machines needs secrets. The error names all that are missing and no others, so that
+// the next try works.
 Result<void> check_bindings(const NodeConfig& config, const Origin& origin) {
   if (config.insecure) return {};
-  const auto beyond = [&](const char* key, const std::string& address, const char* wanted) {
-    return invalid(origin(key), "`" + std::string(key) + "` is " + address + ", beyond loopback: set " + wanted +
-                                    ", or `insecure: true`");
-  };
-  std::vector<std::pair<const char*, const std::string*>> bindings = {
-      {"client.listen", &config.client_listen},
-      {"client.tls_listen", &config.client_tls_listen},
-      {"client.sentinel_listen", &config.client_sentinel_listen},
-      {"peer.listen", &config.peer_listen},
-      {"admin.listen", &config.admin_listen}};
-  if (is_address(config.client_cluster_listen))
-    bindings.emplace_back("client.cluster_listen", &config.client_cluster_listen);
-  for (const auto& [key, address] : bindings) {
-    if (*address != "off" && !is_loopback(*address) &&
-        (config.node.requirepass.empty() || config.peer_secret.empty())) {
-      return beyond(key, *address, "`requirepass` and `peer.secret`");
-    }
-  }
-  if (!is_loopback(config.admin_listen) && config.admin_token.empty()) {
-    return beyond("admin.listen", config.admin_listen, "`admin.token`");
-  }
-  return {};
+  const auto bindings = bindings_of(config);
+  const auto open = std::ranges::find_if(bindings, [](const auto& binding) { return !is_loopback(binding.second); });
+  if (open == bindings.end()) return {};
+  std::vector<std::string> missing;
+  if (config.node.requirepass.empty()) missing.emplace_back("requirepass");
+  if (config.peer_secret.empty()) missing.emplace_back("peer.secret");
+  const auto [key, address] =
+      missing.empty() ? std::pair<std::string, std::string>("admin.listen", config.admin_listen) : *open;
+  if (!is_loopback(config.admin_listen) && config.admin_token.empty()) missing.emplace_back("admin.token");
+  if (missing.empty()) return {};
+  return invalid(origin(key), "`" + key + "` is " + address + ", beyond loopback: set " + listed_keys(missing) +
+                                  ", or `insecure: true`");
 }
 
 std::string port_of(const std::string& address) { return address.substr(address.rfind(':')); }
@@ -95,6 +110,37 @@ Result<void> check_sentinel_port(const NodeConfig& config, const Origin& origin)
     return invalid(
         origin("client.sentinel_listen"),
         "`client.sentinel_listen` is " + listen + ", where this node listens for others; it needs a port of its own");
+  }
+  return {};
+}
+
+Result<void> check_internal_ports(const NodeConfig& config, const Origin& origin) {
+  const auto needs = [&](const std::string& key, const std::string& other) {
+    return invalid(origin(key), "`" + key + "` is set, but not `" + other + "`");
+  };
+  const bool has_cluster_port = config.internal.cluster_listen != "off";
+  if (!config.has_internal_ports()) {
+    if (has_cluster_port) return needs("client.internal_cluster_listen", "client.internal_listen");
+    if (!config.internal.advertise.empty()) return needs("client.internal_advertise", "client.internal_listen");
+    return {};
+  }
+  if (!has_cluster_port) return needs("client.internal_listen", "client.internal_cluster_listen");
+  if (is_wildcard(config.internal.advertise)) {
+    return invalid(origin("client.internal_listen"),
+                   "internal clients would be sent to " + config.internal.advertise +
+                       "; set `client.internal_advertise` to where they reach this node");
+  }
+  const auto bindings = bindings_of(config);
+  for (const auto& own : bindings) {
+    const auto collides = [&](const auto& other) {
+      return other.first != own.first && port_of(other.second) == port_of(own.second) &&
+             (other.second == own.second || is_wildcard(other.second) || is_wildcard(own.second));
+    };
+    if (!own.first.starts_with("client.internal_")) continue;
+    if (const auto other = std::ranges::find_if(bindings, collides); other != bindings.end()) {
+      return invalid(origin(own.first), "`" + own.first + "` is " + own.second + ", the port of `" + other->first +
+                                            "`; it needs a port of its own");
+    }
   }
   return {};
 }
@@ -237,9 +283,15 @@ Result<void> validate(const NodeConfig& config) {
     return invalid(origin("cluster.sentinel_names"),
                    "`cluster.sentinel_names` is too long; allowed: names, at most 1024 bytes");
   }
+  if (const std::string_view problem = node_name_problem(config.node_name);
+      !config.node_name.empty() && !problem.empty()) {
+    return invalid(origin("node.name"), "`node.name` is '" + visible(config.node_name.substr(0, kNodeNameBytesMax)) +
+                                            "'; " + std::string(problem));
+  }
   CAIRN_TRY_VOID(check_tls_port(config, origin));
   CAIRN_TRY_VOID(check_cluster_port(config, origin));
   CAIRN_TRY_VOID(check_sentinel_port(config, origin));
+  CAIRN_TRY_VOID(check_internal_ports(config, origin));
   return check_bindings(config, origin);
 }
 
@@ -277,6 +329,7 @@ Result<NodeConfig> load(const LoadRequest& request) {
   advertise(config.client_tls_advertise, config.client_tls_listen,
             config.client_advertise.empty() ? config.peer_advertise : config.client_advertise);
   advertise(config.client_advertise, config.client_listen, config.peer_advertise);
+  advertise(config.internal.advertise, config.internal.listen, config.peer_advertise);
   advertise(config.admin_advertise, config.admin_listen, config.peer_advertise);
   advertise_peer(config, request.own_host);
   if (!config.warnings.empty() && !has_node(config.data_dir)) {

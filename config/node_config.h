@@ -31,14 +31,30 @@ struct RuntimeSettings {
   uint64_t socket_threads = 0;
 };
 
+// The keys `client.internal_*`: a second pair of ports, for clients that reach the nodes at other addresses than those
+// of client.advertise. Either both ports are off, or neither is.
+struct InternalPortSettings {
+  std::string listen = "off";
+  std::string cluster_listen = "off";
+  std::string advertise;
+};
+
+// The keys `cluster.follower_*`.
+struct FollowerReadSettings {
+  std::string reads = "linearizable";
+  Duration staleness = kSecond;
+};
+
 struct NodeConfig {
   NodeSettings node;
   ConnectionSettings connections;
   SharedSettings sessions;
   TlsSettings tls;
   BackupSettings backup;
+  InternalPortSettings internal;
 
   std::string data_dir;
+  std::string node_name;                         // Empty: the node takes default_node_name() of its host name.
   std::string client_listen = "127.0.0.1:6379";  // or "off"
   std::string client_advertise;                  // empty: as listen
   std::string client_cluster_listen = "auto";    // or "off", or an address
@@ -55,8 +71,7 @@ struct NodeConfig {
   std::string admin_token;
   std::string admin_hosts;
   bool insecure = false;
-  std::string cluster_follower_reads = "linearizable";
-  Duration cluster_follower_staleness = kSecond;
+  FollowerReadSettings followers;
   uint64_t fixed_cache_bytes = 0;  // 0: the block cache gets what the memory budget leaves.
   std::string log_level = "info";
   std::string log_file;    // empty: standard error
@@ -75,6 +90,7 @@ struct NodeConfig {
   bool is_stated(std::string_view key) const;  // Somebody has set it, if only to its default.
   bool has_plain_port() const { return client_listen != "off"; }
   bool has_tls_port() const { return client_tls_listen != "off"; }
+  bool has_internal_ports() const { return internal.listen != "off"; }
   // Of the plain port, or of the one for TLS if that is the only one.
   const std::string& first_client_listen() const { return has_plain_port() ? client_listen : client_tls_listen; }
   const std::string& first_client_advertise() const {

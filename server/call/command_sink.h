@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/key_place.h"
+#include "base/listener_kind.h"
 #include "base/memory_budget.h"
 #include "base/trace_id.h"
 #include "base/types.h"
@@ -57,6 +58,8 @@ struct TopologyNode {
   uint16_t plain_port = 0;                           // `port` is its cluster port, if it has one
   std::string tls_host = {};                         // as `host` and `port`, for connections with TLS
   uint16_t tls_port = 0;                             // 0, here and in `port`: it has no port of that kind
+  std::string internal_host = {};                    // Its cluster port for internal clients, with or without TLS.
+  uint16_t internal_port = 0;                        // 0: it has none.
 };
 struct Topology {
   uint64_t epoch = 0;  // version of the advertised slot map
@@ -129,7 +132,7 @@ class CommandSink {
   virtual bool flush_needs_backup(KeyspaceId /*keyspace*/) const { return false; }  // As far as this node knows.
   virtual RedirectMode redirect_mode() const = 0;
   // Advertised owner of a place; `moved_to` = "host:port". True if that is this node, or has no port of the kind.
-  virtual bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const = 0;
+  virtual bool advertised_here(KeyPlace place, ListenerKind kind, std::string* moved_to) const = 0;
   // A replica of its range is on this node: it may answer connections that sent READONLY.
   virtual bool has_replica(KeyPlace /*place*/) const { return false; }
   virtual Topology topology() const = 0;

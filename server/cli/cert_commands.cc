@@ -159,7 +159,8 @@ Result<void> enable_tls(const CliInput& input) {
   CAIRN_TRY(config::NodeConfig config, config::load(request));
   const CertsFolder folder = folder_of(input, file.parent_path());
   std::vector<std::string> hosts = hosts_of(input);
-  for (const std::string& address : {config.client_advertise, config.client_tls_advertise, config.admin_advertise}) {
+  for (const std::string& address :
+       {config.client_advertise, config.client_tls_advertise, config.internal.advertise, config.admin_advertise}) {
     if (!address.empty() && !config::is_wildcard(address)) hosts.push_back(split_address(address).first);
   }
   std::ranges::copy(config::items_of(config.admin_hosts), std::back_inserter(hosts));

@@ -18,9 +18,11 @@
 #include "server/cli/backup/restore.h"
 #include "server/cli/cert_commands.h"
 #include "server/cli/command_pages.h"
+#include "server/cli/connection_urls.h"
 #include "server/cli/export_command.h"
 #include "server/cli/lab/bench/bench_commands.h"
 #include "server/cli/lab/lab_commands.h"
+#include "server/cli/log_files_check.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cli/parts/terminal_text.h"
@@ -101,25 +103,42 @@ Result<std::vector<std::string>> check_certificates(const config::NodeConfig& co
   return loaded.error();
 }
 
-// For a person who looks at the file of a service.
-int run_config(const CliInput& input, bool show) {
-  if (input.has("file") == input.has("--config")) return wrong_argument("name one configuration file");
-  const std::string file = input.text("file", input.text("--config"));
+// For a person who looks at the file of a service. It prints why the file cannot be loaded.
+Result<config::NodeConfig> load_as_service(const std::string& file, const CliInput& input) {
   config::LoadRequest asked = request(file, input);
   const ServiceEnvironment environment = service_environment(std::move(asked.environment), file);
   asked.environment = environment.variables;
-  const auto config = config::load(asked);
+  auto config = config::load(asked);
   if (!config) {
     std::fprintf(stderr, "%s\n", config.error().message.c_str());
     if (!environment.unreadable.empty()) {
       std::fprintf(stderr, "looked at without %s, which this user may not read\n", environment.unreadable.c_str());
     }
-    return kExitConfiguration;
   }
+  return config;
+}
+
+int run_urls(const CliInput& input) {
+  const auto config = load_as_service(input.text("--config", "/etc/cairn/cairn.yaml"), input);
+  if (!config) return kExitConfiguration;
+  if (!input.has("which")) return print(connection_text(*config));
+  const std::string which = input.text("which");
+  if (which == "internal" && !config->has_internal_ports()) return wrong_argument("`client.internal_listen` is off");
+  if (which == "token" && config->admin_token.empty()) return wrong_argument("`admin.token` is not set");
+  return print((which == "token" ? config->admin_token : client_url(*config, which == "internal")) + "\n");
+}
+
+int run_config(const CliInput& input, bool show) {
+  if (input.has("file") == input.has("--config")) return wrong_argument("name one configuration file");
+  const std::string file = input.text("file", input.text("--config"));
+  const auto config = load_as_service(file, input);
+  if (!config) return kExitConfiguration;
   if (show) return print(config::show(*config));
   const auto doubts = check_certificates(*config);
   if (!doubts) return wrong_argument(doubts.error().message);
-  for (const auto& warnings : {config->warnings, *doubts}) {
+  const auto of_log_files = check_log_files(*config, file);
+  if (!of_log_files) return wrong_argument(of_log_files.error().message);
+  for (const auto& warnings : {config->warnings, *doubts, *of_log_files}) {
     for (const std::string& warning : warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());
   }
   std::printf("%s is valid\n", file.c_str());
@@ -129,6 +148,7 @@ int run_config(const CliInput& input, bool show) {
 int run_start(const CliInput& input) {
   StartFlags flags;
   flags.bootstrap = input.has("--bootstrap");
+  flags.exit_zero_only_if_removed = input.has("--exit-zero-only-if-removed");
   const std::string count = input.text("--initial-nodes", "1");
   const auto [end, error] = std::from_chars(count.data(), count.data() + count.size(), flags.initial_nodes);
   if (error != std::errc() || end != count.data() + count.size() || flags.initial_nodes < 1 ||
@@ -223,14 +243,23 @@ CliTable all_commands() {
   CliTable table{
       {.name = "start",
        .summary = "run one node in the foreground",
-       .arguments = {{"--config", "FILE", "YAML file", true},
-                     {"--bootstrap", "",
-                      "create a cluster, unless a node of --join has one; no effect on existing data"},
-                     {"--initial-nodes", "N", "with --bootstrap: nodes to wait for before the cluster serves"},
-                     {"--join", "HOST:PORT,...", "peer addresses of members", false, true}},
+       .arguments =
+           {{"--config", "FILE", "YAML file", true},
+            {"--bootstrap", "", "create a cluster, unless a node of --join has one; no effect on existing data"},
+            {"--initial-nodes", "N", "with --bootstrap: nodes to wait for before the cluster serves"},
+            {"--join", "HOST:PORT,...", "peer addresses of members", false, true},
+            {"--exit-zero-only-if-removed", "",
+             "for `restart: on-failure`: end with 0 if the cluster has removed the node, and with 143 on a signal"}},
        .takes_settings = true,
        .run = run_start}};
   add_status_commands(table);
+  table.push_back(
+      {"urls",
+       "print how to connect and how to log in to the console, with the secrets",
+       {{"which", "WHICH", "print only this URL, or the admin token", false, false, {"client", "internal", "token"}},
+        {"--config", "FILE", "the node's configuration (/etc/cairn/cairn.yaml)"}},
+       false,
+       run_urls});
   add_node_commands(table);
   add_range_commands(table);
   add_keyspace_commands(table);

@@ -25,7 +25,8 @@ bool is_of_neighbour(const Directory& directory, NodeId self, const std::string&
     const NodeRecord& node = member.second;
     return node.id != self && node.membership != Membership::kLost &&
            (node.addresses.client == address || node.addresses.tls == address || node.addresses.peer == address ||
-            node.addresses.admin == address || node.cluster_address == address);
+            node.addresses.admin == address || node.cluster_address == address || node.internal.client == address ||
+            node.internal.cluster == address);
   });
 }
 

@@ -50,10 +50,11 @@ std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, con
   std::vector<std::string> doubts;
   for (const auto& [use, key, address] :
        {std::tuple(TlsUse::kClient, "client.tls_advertise", config.client_tls_advertise),
+        std::tuple(TlsUse::kClient, "client.internal_advertise", config.internal.advertise),
         std::tuple(TlsUse::kAdmin, "admin.advertise", config.admin_advertise)}) {
     const auto context = tls.context(use);
-    if (!context) continue;
-    if (!context->is_for_servers()) {
+    if (!context || address.empty()) continue;
+    if (!context->is_for_servers() && std::string_view(key) != "client.internal_advertise") {  // It is said once.
       doubts.push_back(
           fmt::format("the certificate in {} is not made for servers: clients of the {} port will refuse it",
                       context->files().cert.path, name_of(use)));

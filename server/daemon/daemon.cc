@@ -1,13 +1,16 @@
 #include "server/daemon/daemon.h"
 #include "config/memory_budget.h"
+#include "config/node_name.h"
 
 #include <fmt/format.h>
 #include <sys/random.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <boost/asio/signal_set.hpp>
+#include <climits>
 #include <csignal>
 #include <cstdio>
 #include <optional>
@@ -32,6 +35,7 @@
 #include "server/net/own_addresses.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "server/node/membership/cluster_join.h"
 #include "server/node/membership/startup_responder.h"
 #include "server/node/node.h"
 #include "server/observe/logging.h"
@@ -72,18 +76,18 @@ int give_up(const Error& error) {
   return exit_code(error);
 }
 
-[[noreturn]] void die(const Error& error) {
+[[noreturn]] void die(const Error& error, int code) {
   log_line(LogLevel::kError, "fatal: " + to_string(error));
   flush_log();
   std::fprintf(stderr, "cairnd: %s\n", to_string(error).c_str());
   std::fflush(stderr);
-  ::_exit(exit_code(error));
+  ::_exit(code);
 }
 
 uint64_t entropy() {
   uint64_t seed = 0;
   if (getrandom(&seed, sizeof seed, 0) != static_cast<ssize_t>(sizeof seed))
-    die({ErrorCode::kIoError, "getrandom failed"});
+    die({ErrorCode::kIoError, "getrandom failed"}, kExitRunTime);
   return seed;
 }
 
@@ -92,11 +96,34 @@ ClusterPort cluster_port(const config::NodeConfig& config) {
   return {config, is_own_host(address.substr(0, address.rfind(':')))};
 }
 
+// These ports are bound at the start and listen only later. Meanwhile the kernel would let the cluster port take them.
+std::array<std::pair<PortKind, std::string>, 3> late_ports(const config::NodeConfig& config) {
+  return {{{PortKind::kSentinel, config.client_sentinel_listen},
+           {PortKind::kInternal, config.internal.listen},
+           {PortKind::kInternalCluster, config.internal.cluster_listen}}};
+}
+
+bool is_bound_before_listening(const config::NodeConfig& config, const std::string& address) {
+  return std::ranges::any_of(late_ports(config), [&](const auto& port) { return port.second == address; });
+}
+
+std::string name_of_node(const config::NodeConfig& config) {
+  if (!config.node_name.empty()) return config.node_name;
+  std::array<char, HOST_NAME_MAX + 2> host{};  // The last byte stays 0.
+  return config::default_node_name(::gethostname(host.data(), host.size() - 1) == 0 ? host.data() : "");
+}
+
+InternalAddresses internal_addresses(const config::NodeConfig& config) {
+  if (!config.has_internal_ports()) return {};
+  const std::string &client = config.internal.advertise, &cluster = config.internal.cluster_listen;
+  return {client, client.substr(0, client.rfind(':')) + cluster.substr(cluster.rfind(':'))};
+}
+
 Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
   boost::asio::io_context context;
   return cluster_port(config).offer([&](const std::string& address) -> Result<void> {
     if (address == config.peer_listen || address == config.admin_listen || address == config.client_tls_listen ||
-        address == config.client_sentinel_listen)
+        is_bound_before_listening(config, address))
       return Error{ErrorCode::kInUse, address};
     boost::asio::ip::tcp::acceptor acceptor(context);
     return bind_to(acceptor, address);
@@ -115,11 +142,13 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   options.asks_for_users = true;
   options.addresses = {config.peer_advertise, config.has_plain_port() ? config.client_advertise : "",
                        config.admin_advertise, config.client_tls_advertise};
+  options.name = name_of_node(config);
+  options.internal = internal_addresses(config);
   options.bootstrap = flags.bootstrap;
   options.initial_nodes = flags.initial_nodes;
   options.ranges_named = config.is_stated("cluster.ranges");
   options.join = flags.join;
-  options.follower_staleness = config.cluster_follower_reads == "bounded" ? config.cluster_follower_staleness : 0;
+  options.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
   return options;
 }
 
@@ -197,6 +226,13 @@ struct Signals {
   boost::asio::signal_set stop, early_stop, hang_up;
 };
 
+// The orderly end of the process.
+struct Ending {
+  const bool zero_only_if_removed = false;  // See StartFlags.
+  std::atomic<int> exit_code = zero_only_if_removed ? kExitStopped : kExitClean;
+  bool has_begun = false;
+};
+
 struct ScriptThreads {
   BackgroundPool long_runs{kScriptThreads, 0};
   ThreadCoroutines waiting_runs;
@@ -209,6 +245,7 @@ class Daemon {
          const std::string& cluster_address)
       : live_(config, loaded_from, [this](const config::NodeConfig& changed) { apply(changed); }),
         config_(live_.current()),
+        ending_{flags.exit_zero_only_if_removed},
         random_(entropy()),
         fs_(storage::make_real_file_system()),
         loop_(clock_),
@@ -247,14 +284,17 @@ class Daemon {
       return admit(next, requested);
     };
     data_net_.set_events(&data_plane_);
-    node_.on_removed = [this] { loop_.post([this] { shut_down(); }); };
+    node_.on_removed = [this] {
+      ending_.exit_code = kExitClean;
+      loop_.post([this] { shut_down(); });
+    };
     listener_.on_other_cluster = [this](const PeerHello& hello) {
       loop_.post([this, hello] { node_.bootstrap_check().claimed(hello.cluster, hello.from.node, hello.to); });
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
     node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
       const auto listen = [this](const std::string& address) -> Result<void> {
-        if (address == config_.client_sentinel_listen) return Error{ErrorCode::kInUse, address};
+        if (is_bound_before_listening(config_, address)) return Error{ErrorCode::kInUse, address};
         return clients_.listen_for_cluster_clients(address);
       };
       return cluster_port(config_).open(directory, self, listen, log_line);
@@ -279,8 +319,9 @@ class Daemon {
       CAIRN_TRY_VOID(http_.listen(config_.admin_listen));
       if (config_.has_tls_port())
         CAIRN_TRY_VOID(clients_.listen_for_tls(config_.client_tls_listen, credentials_.tls(), log_line));
-      if (config::is_address(config_.client_sentinel_listen))
-        CAIRN_TRY_VOID(clients_.bind_sentinel_port(config_.client_sentinel_listen));
+      for (const auto& [kind, address] : late_ports(config_)) {
+        if (config::is_address(address)) CAIRN_TRY_VOID(clients_.bind_port(kind, address));
+      }
       return clients_.listen(config_.has_plain_port() ? config_.client_listen : "");
     };
     if (const auto done = listen(); !done) return give_up(done.error());
@@ -344,7 +385,7 @@ class Daemon {
     pool_.stop();
     log_line(LogLevel::kInfo, "stopped");
     flush_log();
-    return kExitClean;
+    return ending_.exit_code;
   }
 
  private:
@@ -382,7 +423,7 @@ class Daemon {
       if (error || !loading_) return;  // signals_.stop gets it too
       log_line(LogLevel::kInfo, "stopped while the data were loaded");
       flush_log();
-      ::_exit(kExitClean);  // as after a crash: nothing that was acknowledged is lost
+      ::_exit(ending_.exit_code);  // as after a crash: nothing that was acknowledged is lost
     });
     const ClientServer::Options limits = client_options(config_);
     LoadingServer::Options options;
@@ -456,7 +497,9 @@ class Daemon {
     if (config_.runtime.polled_reads && processors_of(config_) >= 2) env.cached_reader = &polled_reads_;
     env.data = &data_net_;
     env.log = log_line;
-    env.fatal = [](const Error& error) { die(error); };
+    env.fatal = [this](const Error& error) {
+      die(error, ending_.zero_only_if_removed && tells_of_removal(error) ? kExitClean : exit_code(error));
+    };
     env.session_output = [this](uint64_t session) { clients_.output_ready(session); };
     return {.data_plane = env, .link_loop = &link_loop_, .links = &link_net_};
   }
@@ -481,7 +524,7 @@ class Daemon {
     s.tls = &credentials_.tls();
     s.tls_findings = [this] { return credentials_.watch().findings(); };
     s.started = clock_.now();
-    s.stopping = [this] { return stopping_; };
+    s.stopping = [this] { return ending_.has_begun; };
     s.audit_lines_lost = &records_.audit_log.lost();
     if (!config_.audit_file.empty())
       s.audit = [this](const AuditEvent& event, bool often) { records_.audit_log.note(event, often); };
@@ -493,6 +536,7 @@ class Daemon {
     for (const std::string& address : {config.admin_advertise, config.admin_listen}) {
       options.hosts.push_back(host_of(address));
     }
+    if (config.has_internal_ports()) options.hosts.push_back(host_of(config.internal.advertise));
     return options;
   }
 
@@ -543,7 +587,7 @@ class Daemon {
   }
 
   void shut_down() {
-    if (std::exchange(stopping_, true)) return;
+    if (std::exchange(ending_.has_begun, true)) return;
     notify_manager("STOPPING=1");
     log_line(LogLevel::kInfo, "stopping: handing over leadership");
     clients_.stop_accepting();
@@ -621,7 +665,7 @@ class Daemon {
 
   // It waits until the node has read the row of its cluster.
   void compare_with_cluster() {
-    if (stopping_) return;
+    if (ending_.has_begun) return;
     if (!node_.ready(nullptr) || !node_.directory().cluster())
       return void(loop_.run_after(500 * kMillisecond, [this] { compare_with_cluster(); }));
     for (const std::string_view key : unheeded_keys(config_, node_.directory())) log_unheeded(key);
@@ -629,7 +673,7 @@ class Daemon {
 
   void sample() {
     facts_.sample();
-    if (!stopping_) credentials_.watch().look(config_, node_.admin(), data_net_);
+    if (!ending_.has_begun) credentials_.watch().look(config_, node_.admin(), data_net_);
     credentials_.report_to(node_.admin());
     memory_.trim(clock_.now());
     loop_.run_after(500 * kMillisecond, [this] { sample(); });
@@ -637,6 +681,7 @@ class Daemon {
 
   LiveConfig live_;
   const config::NodeConfig& config_;  // of live_: as it is now
+  Ending ending_;
   RealClock clock_;
   const Instant began_ = clock_.now();
   const LoadProgress progress_{config_.data_dir};
@@ -657,7 +702,6 @@ class Daemon {
   CommandStats stats_;
   MemoryTrimmer memory_{pool_, config_.node.memory_budget_bytes};
   UserRecords records_{config_.data_dir, clock_};
-  bool stopping_ = false;
   Node node_;
   DataPlane& data_plane_ = node_.data_plane();
   backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.system_rows(), data_plane_.router(),

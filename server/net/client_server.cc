@@ -64,9 +64,11 @@ ClientServer::ClientServer(EventLoop& loop, CommandRouter& router, CommandStats*
       router_(router),
       stats_(stats),
       options_(options),
-      plain_{tcp::acceptor(loop.context())},
-      cluster_{tcp::acceptor(loop.context())},
-      sentinel_{tcp::acceptor(loop.context())},
+      ports_{{{PortKind::kClients, tcp::acceptor(loop.context())},
+              {PortKind::kCluster, tcp::acceptor(loop.context())},
+              {PortKind::kSentinel, tcp::acceptor(loop.context())},
+              {PortKind::kInternal, tcp::acceptor(loop.context())},
+              {PortKind::kInternalCluster, tcp::acceptor(loop.context())}}},
       sockets_(
           loop, [this](const Readiness::Event& event) { ready(event); },
           [this](uint64_t id, const SendResult& result) { sent_by_thread(id, result); }) {}
@@ -75,8 +77,9 @@ ClientServer::~ClientServer() { close_all(); }
 
 Result<void> ClientServer::listen(const std::string& address) {
   CAIRN_TRY_VOID(sockets_.open(options_.socket_threads));
-  if (!address.empty()) CAIRN_TRY_VOID(listen_on(plain_.acceptor, address));
-  plain_.address = address;
+  Port& plain = port_of(PortKind::kClients);
+  if (!address.empty()) CAIRN_TRY_VOID(listen_on(plain.acceptor, address));
+  plain.address = address;
   return {};
 }
 
@@ -100,20 +103,23 @@ void ClientServer::tell_room() {
 Result<void> ClientServer::listen_for_cluster_clients(const std::string& address) {
   tcp::acceptor acceptor(loop_.context());
   CAIRN_TRY_VOID(listen_on(acceptor, address));
-  cluster_ = {std::move(acceptor), address};
-  accept_next(cluster_);
+  Port& port = port_of(PortKind::kCluster);
+  port = {PortKind::kCluster, std::move(acceptor), address};
+  accept_next(port);
   return {};
 }
 
-Result<void> ClientServer::bind_sentinel_port(const std::string& address) {
-  sentinel_.address = address;
-  router_.hub().has_sentinel_port = true;
-  return bind_to(sentinel_.acceptor, address);
+Result<void> ClientServer::bind_port(PortKind kind, const std::string& address) {
+  CAIRN_ASSERT_MSG(kind != PortKind::kClients && kind != PortKind::kCluster, "these ports listen at once");
+  port_of(kind).address = address;
+  if (kind == PortKind::kSentinel) router_.hub().has_sentinel_port = true;
+  return bind_to(port_of(kind).acceptor, address);
 }
 
 void ClientServer::serve(std::vector<LoadedClient> clients) {
+  Port& plain = port_of(PortKind::kClients);
   for (LoadedClient& client : clients) {
-    SessionOptions options = session_options(plain_, client.tls != nullptr);
+    SessionOptions options = session_options(plain, client.tls != nullptr);
     options.certificate_name = client.certificate_name;
     options.fd = client.fd;
     options.peer_address = client.peer_address;
@@ -122,10 +128,13 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
     LoadingSession::go_on(std::move(client.rest), connection->session);
     mark(connection);
   }
-  if (plain_.acceptor.is_open()) accept_next(plain_);
-  if (sentinel_.acceptor.is_open()) {
-    const Result<void> listens = begin_listening(sentinel_.acceptor, sentinel_.address);
-    listens ? accept_next(sentinel_) : log_line(LogLevel::kError, "no Sentinel port: " + listens.error().message);
+  if (plain.acceptor.is_open()) accept_next(plain);
+  for (const PortKind kind : {PortKind::kSentinel, PortKind::kInternal, PortKind::kInternalCluster}) {
+    Port& port = port_of(kind);
+    if (!port.acceptor.is_open()) continue;
+    const Result<void> listens = begin_listening(port.acceptor, port.address);
+    const std::string missing = kind == PortKind::kSentinel ? "no Sentinel port: " : "no internal port: ";
+    listens ? accept_next(port) : log_line(LogLevel::kError, missing + listens.error().message);
   }
   tell_room();
   if (door_) {
@@ -140,9 +149,7 @@ void ClientServer::serve(std::vector<LoadedClient> clients) {
 
 void ClientServer::stop_accepting() {
   ErrorCodeT ignored;
-  plain_.acceptor.close(ignored);
-  cluster_.acceptor.close(ignored);
-  sentinel_.acceptor.close(ignored);
+  for (Port& port : ports_) port.acceptor.close(ignored);
   if (!door_) return;
   door_->stop_accepting();
   door_->on_accepted({});
@@ -185,25 +192,26 @@ void ClientServer::accept_next(Port& port) {
 SessionOptions ClientServer::session_options(const Port& port, bool tls) const {
   SessionOptions session;
   session.limits = options_.limits;
-  session.local_address = tls && &port == &plain_ ? tls_address_ : port.address;
+  session.local_address = tls && port.kind == PortKind::kClients ? tls_address_ : port.address;
   session.tls = tls;
-  session.cluster_port = &port == &cluster_;
-  session.sentinel_port = &port == &sentinel_;
+  session.cluster_port = port.kind == PortKind::kCluster || port.kind == PortKind::kInternalCluster;
+  session.sentinel_port = port.kind == PortKind::kSentinel;
+  session.internal_port = port.kind == PortKind::kInternal || port.kind == PortKind::kInternalCluster;
   session.stats = stats_;
   return session;
 }
 
 void ClientServer::add(tcp::socket socket, const Port& port) {
-  const bool may_be_plain = !plain_.address.empty();
+  const bool may_be_plain = !port_of(PortKind::kClients).address.empty();
   if (connections_.size() >= options_.clients_max) {
     metrics_.rejected.add_owned();
     if (may_be_plain) refuse_client(std::move(socket));
     return;
   }
-  if (door_ && &port != &plain_) {
+  if (door_ && port.kind != PortKind::kClients) {
     ErrorCodeT error;
     const int fd = socket.release(error);
-    if (!error) door_->add(fd, &port == &cluster_ ? PortKind::kCluster : PortKind::kSentinel, may_be_plain);
+    if (!error) door_->add(fd, port.kind, may_be_plain);
     return;
   }
   SessionOptions session = session_options(port);
@@ -219,10 +227,7 @@ void ClientServer::take_accepted() {
       refuse_client(accepted.fd, accepted.tls.get());
       continue;
     }
-    const Port& port = accepted.port == PortKind::kCluster    ? cluster_
-                       : accepted.port == PortKind::kSentinel ? sentinel_
-                                                              : plain_;
-    SessionOptions session = session_options(port, accepted.tls != nullptr);
+    SessionOptions session = session_options(port_of(accepted.port), accepted.tls != nullptr);
     session.certificate_name = std::move(accepted.certificate_name);
     auto socket = socket_of(loop_.context(), accepted.fd);
     if (!socket || prepare_client(std::move(*socket), options_.keepalive, session) < 0) continue;

@@ -1,6 +1,7 @@
 // Listens for Redis clients and moves bytes between their sockets and their sessions.
 #pragma once
 
+#include <array>
 #include <boost/asio/ip/tcp.hpp>
 #include <functional>
 #include <memory>
@@ -41,9 +42,10 @@ class ClientServer {
   TlsAcceptor* door() { return door_.get(); }  // null: there is no port for TLS
   // Whoever connects there is a cluster client. It may be called before serve(), or after it.
   Result<void> listen_for_cluster_clients(const std::string& address);
-  // The port refuses connections until serve(), so that a client asks its next sentinel meanwhile. Fails with kInUse.
-  Result<void> bind_sentinel_port(const std::string& address);
-  int listening() { return plain_.acceptor.native_handle(); }  // -1: there is no plain port
+  // Takes the Sentinel port or an internal one. It refuses connections until serve(), so that a client tries its next
+  // node meanwhile. Fails with kInUse.
+  Result<void> bind_port(PortKind kind, const std::string& address);
+  int listening() { return port_of(PortKind::kClients).acceptor.native_handle(); }  // -1: there is no plain port
   // From now on clients are accepted. `clients` were, while the node was loading its data.
   void serve(std::vector<LoadedClient> clients);
   // What is different from now on; connections that exist keep their parser limits and keepalive.
@@ -73,9 +75,11 @@ class ClientServer {
  private:
   struct Connection;
   struct Port {
+    PortKind kind;
     boost::asio::ip::tcp::acceptor acceptor;
     std::string address = {};
   };
+  Port& port_of(PortKind kind) { return ports_[static_cast<size_t>(kind)]; }
   void accept_next(Port& port);
   void add(boost::asio::ip::tcp::socket socket, const Port& port);
   void take_accepted();
@@ -119,7 +123,7 @@ class ClientServer {
   CommandRouter& router_;
   CommandStats* stats_;
   Options options_;
-  Port plain_, cluster_, sentinel_;
+  std::array<Port, 5> ports_;  // In the order of PortKind.
   std::string tls_address_;
   std::unique_ptr<TlsAcceptor> door_;
   SocketSet sockets_;

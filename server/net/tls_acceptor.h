@@ -16,7 +16,7 @@
 namespace cairn::server {
 
 // Where a client has connected. kClients stands for both the plain port and that for TLS.
-enum class PortKind : uint8_t { kClients, kCluster, kSentinel };
+enum class PortKind : uint8_t { kClients, kCluster, kSentinel, kInternal, kInternalCluster };
 
 // A connection that is ready for commands. Its holder must close `fd`.
 struct AcceptedConnection {

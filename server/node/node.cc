@@ -27,7 +27,7 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
       link_env_{env_.clock, env.link_loop, env_.loop, env.links},
       state_(std::move(options)),
       data_plane_(env.data_plane, *this, state_) {
-  data_plane_.router().hub().sentinel_view = [this](bool tls) { return sentinel_.view(tls); };
+  data_plane_.router().hub().sentinel_view = [this](ListenerKind kind) { return sentinel_.view(kind); };
 }
 
 void Node::tick() {

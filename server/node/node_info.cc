@@ -137,8 +137,10 @@ Topology Node::topology() const {
     TopologyNode node;
     node.id = id;
     node.hex_id = node_name(state_.identity.cluster, id);
-    std::tie(node.host, node.port) = split_address(record.map_address(false));
-    std::tie(node.tls_host, node.tls_port) = split_address(record.map_address(true));
+    std::tie(node.host, node.port) = split_address(record.map_address({}));
+    std::tie(node.tls_host, node.tls_port) = split_address(record.map_address({.tls = true}));
+    const InternalAddresses& internal = id == topology.self ? state_.options.internal : record.internal;
+    std::tie(node.internal_host, node.internal_port) = split_address(internal.cluster);
     if (id == topology.self) {  // A port that it has opened may not be recorded yet.
       const NodeAddresses& own = state_.options.addresses;
       if (node.port == 0) std::tie(node.host, node.port) = split_address(own.client);
@@ -158,6 +160,7 @@ Topology Node::topology() const {
     self.hex_id = node_name(state_.identity.cluster, state_.identity.node);
     std::tie(self.host, self.port) = split_address(state_.options.addresses.client);
     std::tie(self.tls_host, self.tls_port) = split_address(state_.options.addresses.tls);
+    std::tie(self.internal_host, self.internal_port) = split_address(state_.options.internal.cluster);
     self.bus_port = split_address(state_.options.addresses.peer).second;
     topology.nodes.push_back(std::move(self));
   }

@@ -109,7 +109,7 @@ class SessionHub {
   std::function<void(uint64_t session)> output_ready;
   std::function<bool(uint64_t session, Unblock reason)> unblock;  // Does CommandSink::unblock() for another node.
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
-  std::function<SentinelView(bool tls)> sentinel_view;  // The argument is the kind of the client's connection.
+  std::function<SentinelView(ListenerKind)> sentinel_view;  // The argument is the kind of the client's connection.
   bool has_sentinel_port = false;
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}

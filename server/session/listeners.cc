@@ -164,7 +164,7 @@ void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, con
   for (const uint64_t id : sessions) {
     Session* session = hub_.find(id);
     if (session == nullptr || (posted.foreign && session->of_cluster_client())) continue;
-    if (posted.only && posted.only->tls != session->client().tls) continue;
+    if (posted.only && posted.only->kind != session->client().listener_kind()) continue;
     if (posted.only && !posted.only->patterns && words[0] == "pmessage" && !session->client().sentinel_port) continue;
     SharedBytes& bytes = by_proto[session->client().proto - 2];
     if (bytes.size() == 0) {

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <variant>
 
+#include "base/listener_kind.h"
 #include "server/commands/command.h"
 #include "server/session/client_tracking.h"
 #include "server/session/parts/subscriptions.h"
@@ -46,7 +47,7 @@ class Listeners {
   void post(ClientTracking::Change change);
   // Queues a message of this node's sentinel. It names addresses, so it is only for the connections of one kind.
   struct SentinelAudience {
-    bool tls = false;
+    ListenerKind kind = {};
     bool patterns = false;  // False: only connections that have subscribed to the very channel get the message.
   };
   void post(std::string_view channel, std::string text, SentinelAudience audience);

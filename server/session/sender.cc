@@ -92,7 +92,7 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
   const bool plain =
       mode == RedirectMode::kAuto && !client_.cluster_port && !client_.cluster_client && hub_.cluster_clients.empty();
   if (mode == RedirectMode::kNever || plain || sink_.whole() || !is_default(place.keyspace)) return false;
-  if (sink_.advertised_here(place, client_.tls, &moved_to_) || !takes_moved(client_, sink_)) return false;
+  if (sink_.advertised_here(place, client_.listener_kind(), &moved_to_) || !takes_moved(client_, sink_)) return false;
   const bool reads = (spec.flags & kReadOnly) != 0 && &spec != &kWatchCommand;
   if (client_.read_only && reads && sink_.has_replica(place)) return false;
   answer_error("MOVED " + std::to_string(place.slot) + " " + moved_to_);

@@ -28,6 +28,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
   client_.cluster_port = options_.cluster_port;
   client_.tls = options_.tls;
   client_.sentinel_port = options_.sentinel_port;
+  client_.internal_port = options_.internal_port;
   client_.login.certificate_name = std::move(options_.certificate_name);
   guard_of(client_, sink_).begin();
   if (const Login& login = client_.login; hub_.users.audit && login.user->name == login.certificate_name)

@@ -46,6 +46,7 @@ struct SessionOptions {
   bool tls = false;
   std::string certificate_name = {};  // with client.tls_user: cn, the common name of the client's verified certificate
   bool sentinel_port = false;         // `local_address` is that of client.sentinel_listen.
+  bool internal_port = false;         // `local_address` is one of `client.internal_*`.
 };
 
 // Thread safety: none; everything happens on the connection's loop, deliver() too. Lifetime: `sink` outlives

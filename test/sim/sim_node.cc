@@ -178,6 +178,8 @@ bool SimMachine::start() {
   options.addresses = {address_, address_ + "9", address_ + "8"};
   if (has_client_port) options.addresses.client += ":6379";
   options.cluster_address = address_ + "7";
+  options.name = name_;
+  options.internal = {address_ + "6", address_ + "5"};
   life.node =
       std::make_unique<server::Node>(server::NodeEnvironment{env, life.link_loop.get(), life.link.get()}, options);
   life.data->set_events(&life.node->data_plane());

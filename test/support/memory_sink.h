@@ -113,7 +113,7 @@ class MemorySink final : public server::CommandSink {
 
   bool whole() const override { return is_whole; }
   server::RedirectMode redirect_mode() const override { return redirect; }
-  bool advertised_here(KeyPlace place, bool /*tls*/, std::string* moved_to) const override {
+  bool advertised_here(KeyPlace place, ListenerKind /*kind*/, std::string* moved_to) const override {
     if (place.slot < foreign_from) return true;
     *moved_to = "10.0.0.2:6380";
     return false;

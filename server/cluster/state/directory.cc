@@ -105,15 +105,23 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   return r;
 }
 
+std::string numbered_name(const std::string& name, NodeId node) { return name + "-" + std::to_string(node.value); }
+
+const std::string& NodeRecord::client_address(ListenerKind kind) const {
+  const std::string& own = kind.tls ? addresses.tls : addresses.client;
+  return kind.internal && !own.empty() ? internal.client : own;
+}
+
 // The cluster port takes the kinds that the other ports take, but a certificate is made for a host.
-const std::string& NodeRecord::map_address(bool tls) const {
-  const std::string& own = tls ? addresses.tls : addresses.client;
+const std::string& NodeRecord::map_address(ListenerKind kind) const {
+  const std::string& own = client_address(kind);
+  if (kind.internal) return own.empty() ? own : internal.cluster;
   if (own.empty() || cluster_address.empty()) return own;
-  return !tls || split_address(own).first == split_address(cluster_address).first ? cluster_address : own;
+  return !kind.tls || split_address(own).first == split_address(cluster_address).first ? cluster_address : own;
 }
 
 bool NodeRecord::guesses_cluster_clients() const {
-  return cluster_address.empty() || (!addresses.tls.empty() && map_address(true) != cluster_address);
+  return cluster_address.empty() || (!addresses.tls.empty() && map_address({.tls = true}) != cluster_address);
 }
 
 std::string NodeRecord::encode() const {
@@ -128,7 +136,7 @@ std::string NodeRecord::encode() const {
   put_bytes(out, zone);
   put_varint(out, leaves_with);
   // Later levels have added these fields. The empty ones at the end are left out, as older builds do.
-  std::vector<std::string_view> added{cluster_address, addresses.tls, machine, name};
+  std::vector<std::string_view> added{cluster_address, addresses.tls, machine, name, internal.client, internal.cluster};
   while (!added.empty() && added.back().empty()) added.pop_back();
   for (const std::string_view field : added) put_bytes(out, field);
   return out;
@@ -151,6 +159,8 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
   if (in.ok() && !in.at_end()) r.addresses.tls = in.bytes();
   if (in.ok() && !in.at_end()) r.machine = in.bytes();
   if (in.ok() && !in.at_end()) r.name = in.bytes();
+  if (in.ok() && !in.at_end()) r.internal.client = in.bytes();
+  if (in.ok() && !in.at_end()) r.internal.cluster = in.bytes();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }
@@ -325,6 +335,7 @@ void Directory::rebuild_nodes() {
   for (auto& [id, node] : nodes_) {
     node.addresses = {};
     node.cluster_address.clear();
+    node.internal = {};
   }
 }
 
@@ -360,6 +371,16 @@ const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {
     if (node.uuid == uuid) return &node;
   }
   return nullptr;
+}
+
+std::string Directory::granted_name(NodeId node, const std::string& wanted) const {
+  const std::string with_number = numbered_name(wanted, node);
+  const auto own = nodes_.find(node);
+  if (own != nodes_.end() && (own->second.name == wanted || own->second.name == with_number)) return own->second.name;
+  const auto has_it = [&](const auto& member) {
+    return member.second.name == wanted && member.second.membership != Membership::kLost;
+  };
+  return std::ranges::any_of(nodes_, has_it) ? with_number : wanted;
 }
 
 NodeId Directory::owner(RangeId range) const {

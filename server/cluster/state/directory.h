@@ -10,6 +10,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/listener_kind.h"
 #include "base/types.h"
 #include "server/cluster/state/index_record.h"
 #include "server/cluster/state/keyspace_record.h"
@@ -64,13 +65,18 @@ struct NodeRecord {
   std::string cluster_address = {};  // of its cluster port; empty: it has none
   std::string machine = {};          // It is recorded from kMachinesLevel on. Empty: the node names none.
   std::string name = {};             // It is recorded from kNodeNamesLevel on. Empty: the node has reported none.
-  // The slot map and MOVED name this one to a connection of that kind. Empty: the node has no port for it.
-  const std::string& map_address(bool tls) const;
+  InternalAddresses internal = {};   // They are recorded from kNodeNamesLevel on.
+  // Where a plain client of that kind reaches the node. Empty, here and below: the node has no port for it.
+  const std::string& client_address(ListenerKind kind) const;
+  // The slot map and MOVED name this one to a connection of that kind.
+  const std::string& map_address(ListenerKind kind) const;
   bool guesses_cluster_clients() const;  // some of them are sent to a port that others use too
   bool leaves() const { return membership >= Membership::kLeaving; }
   std::string encode() const;
   static std::optional<NodeRecord> decode(std::string_view bytes);
 };
+
+std::string numbered_name(const std::string& name, NodeId node);  // Such as "db-3".
 
 // Keys of the system range's rows.
 std::string cluster_row_key();
@@ -136,6 +142,10 @@ class Directory {
   std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
   uint64_t import_of(KeyspaceId keyspace) const;      // as in RowView
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
+  // The name that is recorded for a node that asks for `wanted`. If another member has that name, it is
+  // numbered_name(). The node then keeps its number even when the name becomes free, because a command that is repeated
+  // after the removal of one node must not hit another.
+  std::string granted_name(NodeId node, const std::string& wanted) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;
   // Advertised owner of a range; 0 = none.

@@ -28,6 +28,8 @@ struct NodeOptions : config::NodeSettings {
   std::string data_dir;
   NodeAddresses addresses;          // to advertise
   std::string cluster_address;      // of the cluster port that it offers to a new cluster; empty: none
+  std::string name;                 // The name that it asks for. Empty: it records neither a name nor `internal`.
+  InternalAddresses internal;       // to advertise
   bool bootstrap = false;           // create a cluster (bootstrap_check.h); no effect on existing data
   uint32_t initial_nodes = 1;       // with bootstrap: the ranges are created once so many have joined
   bool ranges_named = true;         // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer

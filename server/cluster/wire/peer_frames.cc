@@ -267,11 +267,17 @@ std::string JoinFrame::encode() const {
   put_bytes(out, addresses.client);
   put_bytes(out, addresses.admin);
   if (level > kFirstLevel) put_varint(out, level);
-  const bool names_tls = level >= kTlsPortsLevel && !addresses.tls.empty();
+  const bool has_name = level >= kNodeNamesLevel && !name.empty();
+  const bool names_tls = has_name || (level >= kTlsPortsLevel && !addresses.tls.empty());
   if (names_tls || (level >= kClusterPortsLevel && cluster_address)) put_bytes(out, cluster_address.value_or(""));
   if (names_tls) {
     put_u8(out, cluster_address ? 1 : 0);
     put_bytes(out, addresses.tls);
+  }
+  if (has_name) {
+    put_bytes(out, name);
+    put_bytes(out, internal.client);
+    put_bytes(out, internal.cluster);
   }
   return out;
 }
@@ -291,7 +297,14 @@ std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
     if (f.level >= kTlsPortsLevel && in.ok() && !in.at_end()) {
       if (in.u8() == 0) f.cluster_address.reset();
       f.addresses.tls = in.bytes();
-      if (f.addresses.tls.empty()) return std::nullopt;
+      if (f.level >= kNodeNamesLevel && in.ok() && !in.at_end()) {
+        f.name = in.bytes();
+        f.internal.client = in.bytes();
+        f.internal.cluster = in.bytes();
+        if (f.name.empty()) return std::nullopt;
+      } else if (f.addresses.tls.empty()) {
+        return std::nullopt;
+      }
     }
   }
   if (f.uuid.size() != 16 || (!f.cluster.empty() && f.cluster.size() != 16)) return std::nullopt;

@@ -203,6 +203,12 @@ struct NodeAddresses {
   const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
   friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
 };
+// Where clients in the network of the nodes reach a node's client port and cluster port. Both take the kinds of
+// connection, with or without TLS, that the node's other ports take. Both are empty if it has no such ports.
+struct InternalAddresses {
+  std::string client = {}, cluster = {};
+  friend bool operator==(const InternalAddresses&, const InternalAddresses&) = default;
+};
 // Asks to become a member, or to change the addresses of a member.
 struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
@@ -211,6 +217,9 @@ struct JoinFrame {
   uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
   // It is sent only to a cluster of kClusterPortsLevel, and with `level`. Empty: the node has no cluster port.
   std::optional<std::string> cluster_address = {};
+  // Only builds of kNodeNamesLevel can read these two. Without a name neither is sent, and the record keeps its own.
+  std::string name = {};
+  InternalAddresses internal = {};
   std::string encode() const;
   static std::optional<JoinFrame> decode(std::string_view frame);
 };

@@ -92,12 +92,12 @@ bool CommandRouter::crowded() const {
          counters_.replica.pending_bytes > share;
 }
 
-bool CommandRouter::advertised_here(KeyPlace place, bool tls, std::string* moved_to) const {
+bool CommandRouter::advertised_here(KeyPlace place, ListenerKind kind, std::string* moved_to) const {
   const NodeRecord* owner = node_.directory.other_owner(place, node_.identity.node);
-  if (owner == nullptr || owner->map_address(tls).empty()) return true;
+  if (owner == nullptr || owner->map_address(kind).empty()) return true;
   if (moved_to != nullptr) {
     // An IPv6 address without brackets: clients take what is behind the last colon for the port.
-    const auto [host, port] = split_address(owner->map_address(tls));
+    const auto [host, port] = split_address(owner->map_address(kind));
     *moved_to = host + ":" + std::to_string(port);
   }
   return false;

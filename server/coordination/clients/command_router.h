@@ -70,7 +70,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   bool has_sole_range(KeyspaceId keyspace) const override;
   bool flush_needs_backup(KeyspaceId keyspace) const override { return flush_guard_.guards(keyspace); }
   RedirectMode redirect_mode() const override;
-  bool advertised_here(KeyPlace place, bool tls, std::string* moved_to) const override;
+  bool advertised_here(KeyPlace place, ListenerKind kind, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
   Topology topology() const override { return host_.topology(); }
   void decommission(NodeId node, Done done) override;

@@ -138,6 +138,8 @@ PlannerFacts PlannerDriver::facts() const {
     cluster.rebalancing = options.rebalancing;
     cluster.cluster_ports = !options.whole;
     NodeRecord founder{facts.self, state_.identity.uuid, options.addresses};
+    founder.name = options.name;
+    founder.internal = options.internal;
     if (cluster.cluster_ports) founder.cluster_address = options.cluster_address;
     facts.bootstrap_check = {std::move(cluster), std::move(founder)};
   }

@@ -27,21 +27,22 @@ bool has_sentinel_listeners(const SessionHub& hub) {
 
 }  // namespace
 
-SentinelView SentinelMonitor::view(bool tls) const {
+SentinelView SentinelMonitor::view(ListenerKind kind) const {
   SentinelView view{state_.identity.node, {}};
-  const auto add = [&](NodeId id, const NodeAddresses& addresses, SentinelNode::State state) {
-    SentinelNode node{.id = id, .run_id = node_name(state_.identity.cluster, id), .state = state};
-    std::tie(node.host, node.port) = split_address(tls ? addresses.tls : addresses.client);
+  const auto add = [&](const NodeRecord& record, SentinelNode::State state) {
+    SentinelNode node{.id = record.id, .run_id = node_name(state_.identity.cluster, record.id), .state = state};
+    std::tie(node.host, node.port) = split_address(record.client_address(kind));
     node.host_is_guessed = node.host.find_first_not_of("0.:") == std::string::npos;
-    if (node.host_is_guessed) node.host = split_address(addresses.peer).first;
+    if (node.host_is_guessed) node.host = split_address(record.addresses.peer).first;
     if (node.port != 0) view.nodes.push_back(std::move(node));
   };
+  // The record of this node may still have the addresses of its last start.
+  NodeRecord own{view.self, {}, state_.options.addresses};
+  own.internal = state_.options.internal;
   for (const auto& [id, record] : state_.directory.nodes()) {
-    // The record of this node may still have the addresses of its last start.
-    if (record.membership != Membership::kLost)
-      add(id, id == view.self ? state_.options.addresses : record.addresses, state_of(record));
+    if (record.membership != Membership::kLost) add(id == view.self ? own : record, state_of(record));
   }
-  if (state_.directory.nodes().empty()) add(view.self, state_.options.addresses, SentinelNode::State::kDown);
+  if (state_.directory.nodes().empty()) add(own, SentinelNode::State::kDown);
   return view;
 }
 
@@ -92,10 +93,12 @@ void SentinelMonitor::tick() {
     return;
   }
   const std::vector<std::string_view> names = sentinel_names(own.settings.sentinel_names);
-  for (const bool tls : {false, true}) {
-    std::vector<SentinelEvents::Message> messages = events_[tls ? 1 : 0].follow(view(tls), names);
+  for (size_t i = 0; i < kListenerKinds.size(); ++i) {
+    const ListenerKind kind = kListenerKinds[i];
+    if (kind.internal && state_.options.internal.client.empty()) continue;
+    std::vector<SentinelEvents::Message> messages = events_[i].follow(view(kind), names);
     if (messages.empty()) continue;
-    const Listeners::SentinelAudience audience{.tls = tls, .patterns = patterns_hear_sentinel(own)};
+    const Listeners::SentinelAudience audience{.kind = kind, .patterns = patterns_hear_sentinel(own)};
     loop_.run_after(kAnnouncementDelay, [this, audience, messages = std::move(messages)] {
       for (const auto& [channel, text] : messages) data_plane_.router().hub().listeners.post(channel, text, audience);
     });

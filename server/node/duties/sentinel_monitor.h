@@ -5,6 +5,7 @@
 #include <array>
 #include <functional>
 
+#include "base/listener_kind.h"
 #include "server/node/duties/node_part.h"
 #include "server/session/parts/sentinel_view.h"
 
@@ -16,7 +17,7 @@ class SentinelMonitor : NodePart {
  public:
   explicit SentinelMonitor(const NodePart& part) : NodePart(part) {}
 
-  SentinelView view(bool tls) const;  // `tls` is the kind of connection for which the view has addresses.
+  SentinelView view(ListenerKind kind) const;  // The view has the addresses for connections of that kind.
   void tick();
 
  private:
@@ -24,7 +25,7 @@ class SentinelMonitor : NodePart {
   bool is_with_majority(const std::function<bool(NodeId)>& hears) const;
   bool is_heard_by_a_peer(NodeId node) const;
 
-  std::array<SentinelEvents, 2> events_;  // For connections without TLS, and with it.
+  std::array<SentinelEvents, kListenerKinds.size()> events_;  // For each of kListenerKinds.
 };
 
 }  // namespace cairn::server

@@ -25,6 +25,7 @@ constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where th
 constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
 constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
 constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
+constexpr std::string_view kWasRemoved = "has been removed from the cluster";            // and this one
 
 std::string refusal_frame(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -32,14 +33,30 @@ std::string refusal_frame(std::string cluster, std::string why) {
   reply.detail = std::move(why);
   return reply.encode();
 }
+
+// The record of a member or a new node with what it has announced, as far as the cluster's level can hold that. The
+// name is the one that it asks for, unless its present name stands for that.
+NodeRecord record_after(const JoinFrame& frame, const Directory& directory) {
+  const NodeRecord* known = directory.node_by_uuid(frame.uuid);
+  NodeRecord record =
+      known != nullptr ? *known : NodeRecord{directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
+  record.addresses = frame.addresses;
+  if (directory.level() < kTlsPortsLevel) record.addresses.tls.clear();
+  if (frame.cluster_address) record.cluster_address = *frame.cluster_address;
+  if (directory.level() >= kNodeNamesLevel && !frame.name.empty()) {
+    if (record.name != numbered_name(frame.name, record.id)) record.name = frame.name;
+    record.internal = frame.internal;
+  }
+  return record;
+}
 }  // namespace
 
 std::string removed_text(NodeId node) {
-  return fmt::format(
-      "node {} has been removed from the cluster. To use this machine again, start it with an empty data directory and "
-      "--join",
-      node.value);
+  return fmt::format("node {} {}. To use this machine again, start it with an empty data directory and --join",
+                     node.value, kWasRemoved);
 }
+
+bool tells_of_removal(const Error& error) { return error.message.contains(kWasRemoved); }
 
 Result<void> ClusterJoin::load() {
   const Identity& identity = state_.identity;
@@ -67,7 +84,11 @@ void ClusterJoin::ask(size_t attempt) {
   join.uuid = state_.identity.uuid;
   join.addresses = state_.options.addresses;
   if (!names_tls_port_) join.addresses.tls.clear();
-  if (names_level_ || !join.addresses.tls.empty()) join.level = kBuildLevel;
+  if (sends_name_) {
+    join.name = state_.options.name;
+    join.internal = state_.options.internal;
+  }
+  if (names_level_ || !join.addresses.tls.empty() || !join.name.empty()) join.level = kBuildLevel;
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
@@ -81,7 +102,11 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
-    if (reply.error().message.contains(kNotServed)) names_tls_port_ = false;
+    // An older build cannot read the newer fields. They are left out one after the other, and announced later.
+    if (reply.error().message.contains(kNotServed)) {
+      const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
+      if (!had_name) names_tls_port_ = false;
+    }
     tell_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
@@ -211,6 +236,8 @@ NodeAddresses ClusterJoin::own_addresses() const {
   return addresses;
 }
 
+bool ClusterJoin::announces_name() const { return state_.level() >= kNodeNamesLevel && !state_.options.name.empty(); }
+
 // A node that was restarted with other addresses than the system range has of it says so to one member after the other,
 // until its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for
 // its peers may be unable to tell it.
@@ -218,7 +245,10 @@ void ClusterJoin::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
-    return own.addresses == own_addresses() &&
+    const bool has_name =
+        !announces_name() || (own.name == state_.directory.granted_name(own.id, state_.options.name) &&
+                              own.internal == state_.options.internal);
+    return has_name && own.addresses == own_addresses() &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
   };
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
@@ -233,7 +263,11 @@ void ClusterJoin::announce_addresses() {
   frame.cluster = state_.identity.cluster;
   frame.addresses = own_addresses();
   frame.cluster_address = state_.cluster_address;
-  if (frame.cluster_address || !frame.addresses.tls.empty()) frame.level = kBuildLevel;
+  if (announces_name()) {
+    frame.name = state_.options.name;
+    frame.internal = state_.options.internal;
+  }
+  if (frame.cluster_address || !frame.addresses.tls.empty() || !frame.name.empty()) frame.level = kBuildLevel;
   if (data_plane_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
@@ -400,37 +434,40 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
     return done(refusal_frame({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
     return done(refusal_frame({}, std::string(kNameClusterPort)));
-  const std::string cluster_address = frame.cluster_address.value_or(known != nullptr ? known->cluster_address : "");
-  NodeAddresses addresses = frame.addresses;
-  if (state_.directory.level() < kTlsPortsLevel) addresses.tls.clear();
-  if (known != nullptr && known->addresses == addresses && known->cluster_address == cluster_address)
-    return done(acceptance(known->id));
+  NodeRecord record = record_after(frame, state_.directory);
+  if (known != nullptr && known->encode() == record.encode()) return done(acceptance(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
   if (known == nullptr && !called_back) return call_back(frame, std::move(done));
   if (planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
-  NodeRecord record =
-      known != nullptr ? *known : NodeRecord{state_.directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
-  record.addresses = std::move(addresses);
-  record.cluster_address = cluster_address;
   admit(std::move(record), std::move(done));
 }
 
 // A new node at the address of a member has taken its place: that one's disk is lost.
 void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
-  SystemRows step{{{node_row_key(record.id), record.encode()}}};
+  SystemRows step;
   const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
+  bool inherits_name = false;
   for (auto [id, other] : directory.nodes()) {
-    if (!replaces || other.addresses.peer != record.addresses.peer || other.membership == Membership::kLost) continue;
-    if (state_.hears(id)) return done(ask_other());
-    other.membership = Membership::kLost;
-    other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
-        directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
-    step.rows.emplace_back(node_row_key(id), other.encode());
-    step.events.push_back(
-        fmt::format("node {} replaces node {} at {}", record.id.value, id.value, record.addresses.peer));
+    const bool is_replaced =
+        replaces && other.addresses.peer == record.addresses.peer && other.membership != Membership::kLost;
+    if (is_replaced) {
+      if (state_.hears(id)) return done(ask_other());
+      other.membership = Membership::kLost;
+      other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
+          directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
+      step.events.push_back(
+          fmt::format("node {} replaces node {} at {}", record.id.value, id.value, record.addresses.peer));
+    }
+    // A lost node gives its name to its successor, so that the name stays unambiguous.
+    const bool gives_name = other.membership == Membership::kLost && !other.name.empty() && other.name == record.name;
+    if (gives_name) other.name = numbered_name(other.name, id);
+    inherits_name = inherits_name || gives_name;
+    if (is_replaced || gives_name) step.rows.emplace_back(node_row_key(id), other.encode());
   }
+  if (!inherits_name && !record.name.empty()) record.name = directory.granted_name(record.id, record.name);
+  step.rows.emplace(step.rows.begin(), node_row_key(record.id), record.encode());
   planner_.write(std::move(step),
                  [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
                    if (!written)

@@ -25,7 +25,8 @@ class PlannerDriver;
 struct AdviceFacts;
 struct NodeRecord;
 
-std::string removed_text(NodeId node);  // The message of a node that was removed from its cluster.
+std::string removed_text(NodeId node);      // The message of a node that was removed from its cluster.
+bool tells_of_removal(const Error& error);  // Whether the error has that message, also as the refusal of another node.
 
 class ClusterJoin : NodePart {
  public:
@@ -72,6 +73,7 @@ class ClusterJoin : NodePart {
   enum class Arrival : uint8_t { kNewMember, kRestart };
   Result<void> take_part(Arrival arrival);
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
+  bool announces_name() const;          // Whether the present cluster level can record its name and internal addresses.
   void announce_addresses();
   bool hears_the_cluster() const;
   void admit(NodeRecord record, Transport::CallDone done);
@@ -136,6 +138,7 @@ class ClusterJoin : NodePart {
   // cluster clients.
   bool names_level_ = false, names_cluster_port_ = false;
   bool names_tls_port_ = true;  // A request to join includes the TLS port, until an older build has rejected that.
+  bool sends_name_ = true;      // The same for the name and the internal addresses.
   Instant record_level_at_ = 0;
   bool taking_part_ = false;
   bool copy_settled_ = false;

@@ -12,14 +12,19 @@ constexpr std::string_view kNoClusterSupport = "ERR This instance has cluster su
 
 // The nodes as a connection of one kind reaches them. This node takes the slots of those that have no port for it, and
 // forwards their commands.
-Topology reached_by(Topology topology, bool tls) {
+Topology reached_by(Topology topology, ListenerKind kind) {
   const auto is_out_of_reach = [&](const TopologyNode& node) {
-    const bool only_other_kind = tls ? node.tls_port == 0 : node.port == 0 && node.tls_port != 0;
-    return only_other_kind && node.id != topology.self;
+    const bool only_other_kind = kind.tls ? node.tls_port == 0 : node.port == 0 && node.tls_port != 0;
+    return (only_other_kind || (kind.internal && node.internal_port == 0)) && node.id != topology.self;
   };
   const auto self = std::ranges::find(topology.nodes, topology.self, &TopologyNode::id);
   for (TopologyNode& node : topology.nodes) {
-    if (tls) node.host = node.tls_host;
+    if (kind.tls) node.host = node.tls_host;
+    if (kind.internal && node.internal_port != 0) {
+      node.host = node.internal_host;
+      if (node.port != 0) node.port = node.internal_port;
+      if (node.tls_port != 0) node.tls_port = node.internal_port;
+    }
     if (self == topology.nodes.end() || !is_out_of_reach(node)) continue;
     self->slots.insert(self->slots.end(), node.slots.begin(), node.slots.end());
     std::ranges::sort(self->slots);
@@ -164,6 +169,8 @@ void answer_links(const Topology& topology, RespWriter& reply) {
 // It dials nobody.
 void answer_meet(const Topology& topology, Argv argv, RespWriter& reply) {
   const auto is_there = [&](const TopologyNode& node) {
+    if (node.internal_port != 0 && node.internal_host == argv[2] && std::to_string(node.internal_port) == argv[3])
+      return true;
     if (node.tls_port != 0 && node.tls_host == argv[2] && std::to_string(node.tls_port) == argv[3]) return true;
     return node.host == argv[2] && (std::to_string(node.port) == argv[3] || std::to_string(node.plain_port) == argv[3]);
   };
@@ -206,10 +213,10 @@ void cluster(const ConnectionCall& call) {
   RespWriter& reply = call.reply;
   if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
   if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") note_map_asked(call.client, call.sink);
-  const bool tls = call.client.tls;
-  if (subcommand == "SLOTS") return answer_slots(reached_by(topology, tls), tls, reply);
-  if (subcommand == "SHARDS") return answer_shards(reached_by(topology, tls), reply);
-  if (subcommand == "NODES") return answer_nodes(reached_by(topology, tls), tls, reply);
+  const ListenerKind kind = call.client.listener_kind();
+  if (subcommand == "SLOTS") return answer_slots(reached_by(topology, kind), kind.tls, reply);
+  if (subcommand == "SHARDS") return answer_shards(reached_by(topology, kind), reply);
+  if (subcommand == "NODES") return answer_nodes(reached_by(topology, kind), kind.tls, reply);
   if (subcommand == "INFO") return answer_info(topology, reply);
   if (subcommand == "MEET") return answer_meet(topology, call.argv, reply);
   if (subcommand == "LINKS") return answer_links(topology, reply);

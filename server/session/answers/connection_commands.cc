@@ -118,6 +118,7 @@ void reset(const ConnectionCall& call) {
   fresh.cluster_port = call.client.cluster_port;
   fresh.tls = call.client.tls;
   fresh.sentinel_port = call.client.sentinel_port;
+  fresh.internal_port = call.client.internal_port;
   fresh.library_name = std::move(call.client.library_name);
   fresh.library_version = std::move(call.client.library_version);
   fresh.login.certificate_name = std::move(call.client.login.certificate_name);

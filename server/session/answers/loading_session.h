@@ -37,7 +37,7 @@ class LoadingSink final : public CommandSink {
   }  // LoadingSession never sends such a command.
   bool whole() const override { return true; }
   RedirectMode redirect_mode() const override { return RedirectMode::kNever; }
-  bool advertised_here(KeyPlace, bool, std::string*) const override { return true; }
+  bool advertised_here(KeyPlace, ListenerKind, std::string*) const override { return true; }
   Topology topology() const override { return {}; }
   Instant now() const override { return clock_.now(); }
   uint64_t wall_us() const override { return clock_.wall_ms() * 1000; }

@@ -16,7 +16,7 @@ using SentinelFields = std::vector<std::pair<std::string_view, std::string>>;
 
 // A node that advertises a wildcard is best reached where this client has reached it.
 SentinelView sentinel_view_for(const ConnectionCall& call) {
-  SentinelView view = call.hub.sentinel_view ? call.hub.sentinel_view(call.client.tls) : SentinelView();
+  SentinelView view = call.hub.sentinel_view ? call.hub.sentinel_view(call.client.listener_kind()) : SentinelView();
   const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
   const std::string& reached = call.client.local_address;
   if (self != view.nodes.end() && self->host_is_guessed && reached.contains(':')) {

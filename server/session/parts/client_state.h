@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/listener_kind.h"
 #include "base/types.h"
 #include "server/commands/consistency.h"
 #include "server/session/parts/transaction.h"
@@ -44,6 +45,7 @@ struct ClientState {
   std::string local_address;  // "host:port" that it connected to
   bool tls = false;
   bool sentinel_port = false;  // The client has connected to the port where the node is only a sentinel.
+  bool internal_port = false;  // The client has connected to one of the ports `client.internal_*`.
 
   int proto = 2;
   Selection selected;
@@ -73,6 +75,7 @@ struct ClientState {
   // The client names a library that has asked for the slot map, but does not go by the map itself.
   bool plain_client = false;
 
+  ListenerKind listener_kind() const { return {.tls = tls, .internal = internal_port}; }
   bool listens() const { return subscribed || monitor; }
   std::string_view host() const { return std::string_view(peer_address).substr(0, peer_address.rfind(':')); }
 };

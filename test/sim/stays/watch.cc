@@ -19,7 +19,7 @@ std::map<RangeId, Sample::Range> ranges_of(const server::Node& node) {
 }
 
 NodeId master_of(server::Node& node) {
-  const server::SentinelView view = node.data_plane().router().hub().sentinel_view(false);
+  const server::SentinelView view = node.data_plane().router().hub().sentinel_view({});
   return view.master() == nullptr ? NodeId() : view.master()->id;
 }
 

@@ -1,5 +1,6 @@
 // Configuration: precedence, units, and errors that say where and what to write instead.
 #include "config/node_config.h"
+#include "config/node_name.h"
 
 #include <unistd.h>
 
@@ -275,6 +276,39 @@ TEST_CASE("the admin API beyond loopback needs a token") {
   CHECK(error_of(open + "insecure: true\n") == "no error");
   CHECK(error_of(open + "admin.token: 0123456789abcdef\n") == "no error");
   CHECK(error_of(open + "admin.token: 0123456789abcde\n").find("cairn.yaml:5: `admin.token` is too short") == 0);
+}
+
+TEST_CASE("the error about secrets names all that are missing, and no others") {
+  const std::string open = "data_dir: d\nclient.listen: 0.0.0.0:6379\nadmin.listen: 0.0.0.0:8379\n";
+  CHECK(error_of(open).contains("set `requirepass`, `peer.secret` and `admin.token`, or"));
+  CHECK(error_of(open + "requirepass: x\n").contains("set `peer.secret` and `admin.token`, or"));
+  CHECK(error_of(open + "peer.secret: x\nadmin.token: 0123456789abcdef\n").contains("set `requirepass`, or"));
+}
+
+TEST_CASE("the name of a node is neither a number nor all") {
+  const auto error_with = [](const std::string& name) { return error_of("data_dir: d\nnode.name: '" + name + "'\n"); };
+  for (const char* name : {"db1", "1a", "db-1.example_2", "allen"}) CHECK(error_with(name) == "no error");
+  for (const char* name : {"12", "all", "ALL", "-a", "a b", "a,b", "a/b"})
+    CHECK(error_with(name).starts_with("cairn.yaml:2: `node.name` is"));
+  CHECK(error_with(std::string(kNodeNameBytesMax, 'a')) == "no error");
+  CHECK(error_with(std::string(kNodeNameBytesMax + 1, 'a')).contains("more than 100"));
+
+  CHECK(default_node_name("db1.example.com") == "db1.example.com");
+  CHECK(default_node_name("123456789012") == "node-123456789012");
+  for (const std::string& host : std::vector<std::string>{"", "all", "(none)", "a b", std::string(255, '1')})
+    CHECK(node_name_problem(default_node_name(host)).empty());
+}
+
+TEST_CASE("the internal ports come as a pair, and need an address that clients can use") {
+  const std::string one = "data_dir: d\nclient.internal_listen: 127.0.0.1:6400\n";
+  CHECK(error_of(one).contains("but not `client.internal_cluster_listen`"));
+  CHECK(error_of("data_dir: d\nclient.internal_advertise: a:1\n").contains("but not `client.internal_listen`"));
+  CHECK(error_of(one + "client.internal_cluster_listen: 127.0.0.1:9400\n") == "no error");
+  CHECK(error_of(one + "client.internal_cluster_listen: 127.0.0.1:6379\n").contains("the port of `client.listen`"));
+  const std::string open =
+      "data_dir: d\nclient.internal_listen: 0.0.0.0:6400\nclient.internal_cluster_listen: 0.0.0.0:9400\n";
+  CHECK(error_of(open).contains("set `client.internal_advertise`"));
+  CHECK(error_of(open + "client.internal_advertise: db1:6400\n").contains("beyond loopback"));
 }
 
 TEST_CASE("every key shows its value, durations in their largest exact unit") {

@@ -10,6 +10,7 @@
 #include <cstring>
 #include <ctime>
 #include <fstream>
+#include <utility>
 
 #include "config/memory_budget.h"
 #include "server/cli/parts/service_environment.h"
@@ -170,6 +171,8 @@ Result<void> DemoClusterDirectory::write_file(unsigned i) const {
     if (options_.lab) set_yaml(root, "cluster.ranges", std::to_string(config::NodeSettings().ranges));
     set_yaml(root, "log.file", "log");
   }
+  if (!std::as_const(root)["node"] && !std::as_const(root)["node.name"])
+    set_yaml(root, "node.name", fmt::format("node{}", i));
   if (options_.tls) {
     set_yaml(root, "tls.dir", "../certs");
     set_yaml(root, "client.listen", "off");
@@ -209,6 +212,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
     const YAML::Node root = YAML::LoadFile(file(1).string());
     set_yaml(root, "data_dir", "data");
     set_yaml(root, "log.file", "log");
+    set_yaml(root, "node.name", fmt::format("node{}", number));
     set_yaml(root, nodes_.front().tls ? "client.tls_listen" : "client.listen", on_loopback(port));
     set_yaml(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
     set_yaml(root, "admin.listen", on_loopback(port + kDemoAdminPorts));

@@ -39,7 +39,9 @@ struct HintedSink final : CommandSink {
                           int /*proto*/) override {}
   bool whole() const override { return false; }
   RedirectMode redirect_mode() const override { return {}; }
-  bool advertised_here(KeyPlace /*place*/, bool /*tls*/, std::string* /*moved_to*/) const override { return true; }
+  bool advertised_here(KeyPlace /*place*/, ListenerKind /*kind*/, std::string* /*moved_to*/) const override {
+    return true;
+  }
   Topology topology() const override { return {}; }
   Instant now() const override { return 0; }
   uint64_t wall_us() const override { return 0; }
