@@ -1,18 +1,66 @@
 #include "server/client/blocking_stream.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
+#include <utility>
 
 #include "server/cluster/wire/address.h"
 #include "server/tls/tls_stream.h"
 
 namespace cairn::server {
+namespace {
+
+constexpr int kAddressHeadStartMs = 250;
+
+// Returns a socket that is connecting without blocking, or -1.
+int begin_connecting(const addrinfo& address) {
+  const int fd = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (fd < 0 || ::connect(fd, address.ai_addr, address.ai_addrlen) == 0 || errno == EINPROGRESS) return fd;
+  ::close(fd);
+  return -1;
+}
+
+// Returns a socket that is connected to the first address that answers, or -1. The attempts overlap, so that an address
+// that hangs costs only its head start. A `timeout_s` of 0 sets no limit.
+int connect_to_first_answering(const addrinfo* next, int timeout_s) {
+  int64_t waited_ms = 0;
+  std::vector<pollfd> attempts;
+  int connected = -1;
+  while (connected < 0 && (next != nullptr || !attempts.empty())) {
+    if (next != nullptr) {
+      const int fd = begin_connecting(*std::exchange(next, next->ai_next));
+      if (fd < 0) continue;
+      attempts.push_back({fd, POLLOUT, 0});
+    }
+    const int ready = ::poll(attempts.data(), attempts.size(), kAddressHeadStartMs);
+    if (ready < 0 && errno != EINTR) break;
+    if (ready == 0) waited_ms += kAddressHeadStartMs;
+    std::erase_if(attempts, [&](const pollfd& attempt) {
+      if (attempt.revents == 0 || connected >= 0) return false;
+      int failure = 0;
+      socklen_t size = sizeof failure;
+      if (::getsockopt(attempt.fd, SOL_SOCKET, SO_ERROR, &failure, &size) == 0 && failure == 0) {
+        connected = attempt.fd;
+      } else {
+        ::close(attempt.fd);
+      }
+      return true;
+    });
+    if (timeout_s != 0 && waited_ms >= int64_t{timeout_s} * 1000) break;
+  }
+  for (const pollfd& attempt : attempts) ::close(attempt.fd);
+  return connected;
+}
+
+}  // namespace
 
 std::expected<std::unique_ptr<BlockingStream>, NoConnection> BlockingStream::dial(
     const std::string& address, int timeout_s, const std::shared_ptr<const TlsContext>& tls,
@@ -23,23 +71,15 @@ std::expected<std::unique_ptr<BlockingStream>, NoConnection> BlockingStream::dia
   const std::string port = address.substr(address.rfind(':') + 1);
   if (::getaddrinfo(split_address(address).first.c_str(), port.c_str(), &hints, &found) != 0)
     return std::unexpected(NoConnection::kUnknownHost);
-  int connected = -1;
-  for (const addrinfo* one = found; one != nullptr && connected < 0; one = one->ai_next) {
-    const int fd = ::socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) continue;
-    const timeval limit{timeout_s, 0};
-    const int on = 1;
-    ::setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-    ::setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
-    ::setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    if (::connect(fd, one->ai_addr, one->ai_addrlen) == 0) {
-      connected = fd;
-    } else {
-      ::close(fd);
-    }
-  }
+  const int connected = connect_to_first_answering(found, timeout_s);
   ::freeaddrinfo(found);
   if (connected < 0) return std::unexpected(NoConnection::kNoAnswer);
+  const timeval limit{timeout_s, 0};
+  const int on = 1;
+  ::fcntl(connected, F_SETFL, ::fcntl(connected, F_GETFL) & ~O_NONBLOCK);
+  ::setsockopt(connected, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+  ::setsockopt(connected, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+  ::setsockopt(connected, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   more_names.insert(more_names.begin(), split_address(address).first);
   return std::make_unique<BlockingStream>(connected, tls ? TlsStream::connect(tls, std::move(more_names)) : nullptr);
 }

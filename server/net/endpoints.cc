@@ -3,7 +3,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <memory>
+
+#include "base/assert.h"
 
 namespace cairn::server {
 
@@ -30,6 +35,78 @@ Result<void> listening_result(const std::string& address, const ErrorCodeT& erro
   return Error{in_use ? ErrorCode::kInUse : ErrorCode::kInvalidArgument,
                "listening on " + address + ": " + error.message()};
 }
+
+// This machine cannot use the address at all, as an IPv6 address where IPv6 is switched off.
+bool is_unusable_here(const ErrorCodeT& error) {
+  return error == boost::system::errc::address_not_available || error == asio::error::address_family_not_supported;
+}
+
+// Dials several addresses of one name (RFC 8305). The next attempt begins when one has failed or has had its head
+// start. Invariant: `done_` runs once, and no attempt is open afterwards.
+class ConnectRace : public std::enable_shared_from_this<ConnectRace> {
+ public:
+  static constexpr Duration kHeadStartMax = 100 * kMillisecond;
+
+  ConnectRace(tcp::socket& winner, Endpoints endpoints, Duration limit, Connected done)
+      : winner_(winner),
+        endpoints_(std::move(endpoints)),
+        head_start_(std::min<Duration>(kHeadStartMax, limit / 2 / endpoints_.size())),
+        next_(winner.get_executor()),
+        deadline_(winner.get_executor(), std::chrono::nanoseconds(limit)),
+        done_(std::move(done)) {
+    attempts_.reserve(endpoints_.size());
+  }
+
+  void start() {
+    deadline_.async_wait([self = shared_from_this()](const ErrorCodeT& error) {
+      if (!error) self->finish(asio::error::timed_out);
+    });
+    try_next();
+  }
+
+ private:
+  void try_next() {
+    const size_t index = attempts_.size();
+    if (!done_ || index == endpoints_.size()) return;
+    attempts_.emplace_back(next_.get_executor())
+        .async_connect(endpoints_[index],
+                       [self = shared_from_this(), index](const ErrorCodeT& error) { self->ended(index, error); });
+    next_.expires_after(std::chrono::nanoseconds(head_start_));
+    next_.async_wait([self = shared_from_this()](const ErrorCodeT& error) {
+      if (!error) self->try_next();
+    });
+  }
+
+  void ended(size_t index, const ErrorCodeT& error) {
+    if (!done_) return;
+    if (!error) {
+      winner_ = std::move(attempts_[index]);
+      return finish(error);
+    }
+    if (!failure_ || is_unusable_here(failure_) ||
+        (failure_ == asio::error::connection_refused && !is_unusable_here(error))) {
+      failure_ = error;
+    }
+    ++failed_ == endpoints_.size() ? finish(failure_) : try_next();
+  }
+
+  void finish(const ErrorCodeT& error) {
+    next_.cancel();
+    deadline_.cancel();
+    ErrorCodeT ignored;
+    for (tcp::socket& attempt : attempts_) attempt.close(ignored);
+    if (const Connected done = std::exchange(done_, nullptr)) done(error);
+  }
+
+  tcp::socket& winner_;
+  const Endpoints endpoints_;
+  const Duration head_start_;
+  asio::steady_timer next_, deadline_;
+  Connected done_;
+  std::vector<tcp::socket> attempts_;
+  size_t failed_ = 0;
+  ErrorCodeT failure_;
+};
 }  // namespace
 
 std::optional<tcp::endpoint> numeric_endpoint(const std::string& address) {
@@ -41,24 +118,41 @@ std::optional<tcp::endpoint> numeric_endpoint(const std::string& address) {
   return tcp::endpoint(ip, static_cast<uint16_t>(std::strtoul(parts->port.c_str(), nullptr, 10)));
 }
 
-Result<tcp::endpoint> resolve(asio::io_context& context, const std::string& address) {
-  if (const auto number = numeric_endpoint(address)) return *number;
+Result<Endpoints> resolve(asio::io_context& context, const std::string& address) {
+  if (const auto number = numeric_endpoint(address)) return Endpoints{*number};
   const auto parts = split(address);
   if (!parts) return Error{ErrorCode::kInvalidArgument, address + " is not HOST:PORT"};
   ErrorCodeT error;
   tcp::resolver resolver(context);
   const auto found = resolver.resolve(parts->host, parts->port, error);
   if (error || found.empty()) return Error{ErrorCode::kInvalidArgument, address + ": " + error.message()};
-  return found.begin()->endpoint();
+  Endpoints endpoints;
+  for (const auto& entry : found) {
+    if (endpoints.size() < kAddressesOfNameMax && std::ranges::count(endpoints, entry.endpoint()) == 0)
+      endpoints.push_back(entry.endpoint());
+  }
+  return endpoints;
+}
+
+void connect_to_any(tcp::socket& socket, const Endpoints& endpoints, Duration limit, Connected done) {
+  CAIRN_ASSERT(!endpoints.empty());
+  if (endpoints.size() == 1) return socket.async_connect(endpoints.front(), std::move(done));
+  std::make_shared<ConnectRace>(socket, endpoints, limit, std::move(done))->start();
 }
 
 Result<void> bind_to(tcp::acceptor& acceptor, const std::string& address) {
-  auto endpoint = resolve(static_cast<asio::io_context&>(acceptor.get_executor().context()), address);
-  if (!endpoint) return endpoint.error();
+  CAIRN_TRY(const Endpoints endpoints,
+            resolve(static_cast<asio::io_context&>(acceptor.get_executor().context()), address));
   ErrorCodeT error;
-  acceptor.open(endpoint->protocol(), error);
-  if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
-  if (!error) acceptor.bind(*endpoint, error);
+  for (const tcp::endpoint& endpoint : endpoints) {
+    acceptor.open(endpoint.protocol(), error);
+    if (!error) acceptor.set_option(tcp::acceptor::reuse_address(true), error);
+    if (!error) acceptor.bind(endpoint, error);
+    // An address that is in use is not passed over: those who dial the name would reach the other process.
+    if (!is_unusable_here(error)) break;
+    ErrorCodeT ignored;
+    acceptor.close(ignored);
+  }
   return listening_result(address, error);
 }
 

@@ -7,14 +7,12 @@
 #include <utility>
 #include <vector>
 
-#include "server/net/endpoints.h"
-
 namespace cairn::server {
 
 struct NameLookup::Names {
   struct Name {
     bool asking = false;  // at most one thread waits for a name
-    std::optional<Endpoint> last;
+    std::optional<Endpoints> last;
     std::vector<Done> waiting;
   };
   EventLoop& loop;
@@ -25,7 +23,7 @@ struct NameLookup::Names {
 };
 
 namespace {
-void answer(std::vector<NameLookup::Done>& waiting, const Result<NameLookup::Endpoint>& result) {
+void answer(std::vector<NameLookup::Done>& waiting, const Result<Endpoints>& result) {
   for (NameLookup::Done& done : std::exchange(waiting, {})) done(result);
 }
 }  // namespace
@@ -44,7 +42,7 @@ NameLookup::~NameLookup() {
 }
 
 void NameLookup::find(const std::string& address, Done done) {
-  if (const auto number = numeric_endpoint(address)) return done(*number);
+  if (const auto number = numeric_endpoint(address)) return done(Endpoints{*number});
   Names::Name& name = names_->known[address];
   name.waiting.push_back(std::move(done));
   if (name.last) {
@@ -55,7 +53,7 @@ void NameLookup::find(const std::string& address, Done done) {
   }
   if (std::exchange(name.asking, true)) return;
   std::thread([names = names_, address] {
-    Result<Endpoint> result = names->resolver(address);
+    Result<Endpoints> result = names->resolver(address);
     const std::lock_guard lock(names->mutex);
     if (!names->open) return;
     names->loop.post([weak = std::weak_ptr(names), address, result = std::move(result)] {
@@ -64,7 +62,7 @@ void NameLookup::find(const std::string& address, Done done) {
       Names::Name& name = names->known[address];
       name.asking = false;
       if (result) name.last = *result;
-      answer(name.waiting, result || !name.last ? result : Result<Endpoint>(*name.last));
+      answer(name.waiting, result || !name.last ? result : Result<Endpoints>(*name.last));
     });
   }).detach();
 }

@@ -1,12 +1,12 @@
 // Resolves host names without blocking an event loop: a silent name server takes half a minute to fail.
 #pragma once
 
-#include <boost/asio/ip/tcp.hpp>
 #include <functional>
 #include <memory>
 #include <string>
 
 #include "base/result.h"
+#include "server/net/endpoints.h"
 #include "server/runtime/event_loop.h"
 
 namespace cairn::server {
@@ -14,12 +14,11 @@ namespace cairn::server {
 // Thread safety: on the loop.
 class NameLookup {
  public:
-  using Endpoint = boost::asio::ip::tcp::endpoint;
-  using Done = std::move_only_function<void(Result<Endpoint>)>;
+  using Done = std::move_only_function<void(Result<Endpoints>)>;
   // A Resolver may block. It runs on a thread of its own.
-  using Resolver = std::function<Result<Endpoint>(const std::string& address)>;
+  using Resolver = std::function<Result<Endpoints>(const std::string& address)>;
 
-  // If a name was found before, its last address is used when the name server has not answered after this time.
+  // If a name was found before, its last addresses are used when the name server has not answered after this time.
   static constexpr Duration kPatience = 200 * kMillisecond;
 
   explicit NameLookup(EventLoop& loop, Resolver resolver = {});

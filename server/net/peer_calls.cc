@@ -17,15 +17,25 @@ struct PeerTransport::Call {
   explicit Call(asio::io_context& context) : socket(tcp::socket(context)), deadline(context) {}
   PeerSocket socket;
   asio::steady_timer deadline;
-  tcp::endpoint endpoint;
+  Endpoints endpoints;
   size_t attempt = 0;  // as Outgoing's
   std::string address, secret, nonce, request, buffer;
   CallDone done;
   std::shared_ptr<const TlsContext> on_trial;  // not null: the call is one of try_tls()
+  NodeId member;                               // not 0: the call is one of call_admin()
+  Instant answer_by = 0;                       // of such a call
+  bool in_doubt = false;                       // Such a call's request has left, and no answer has come yet.
   void finish(Result<std::string> result) {
+    if (!result && in_doubt) result = Error{ErrorCode::kOutcomeUnknown, result.error().message};
     deadline.cancel();
     close_socket(socket);
     if (auto callback = std::exchange(done, nullptr)) callback(std::move(result));
+  }
+  static void limit(const std::shared_ptr<Call>& call, Duration time) {
+    call->deadline.expires_after(std::chrono::nanoseconds(time));
+    call->deadline.async_wait([call](const ErrorCodeT& error) {
+      if (!error) call->finish(Error{ErrorCode::kUnavailable, "no answer in time"});
+    });
   }
   bool failed(const ErrorCodeT& error) {
     if (!error) return false;
@@ -47,6 +57,17 @@ void PeerTransport::call(const std::string& address, std::string request, CallDo
   begin(call);
 }
 
+void PeerTransport::call_admin(NodeId node, const std::string& address, std::string request, Duration limit,
+                               CallDone done) {
+  auto call = std::make_shared<Call>(loop_.context());
+  call->address = address;
+  call->done = std::move(done);
+  call->request = std::move(request);
+  call->member = node;
+  call->answer_by = RealClock().now() + limit;
+  begin(call);
+}
+
 void PeerTransport::try_tls(const std::string& address, CallDone done) {
   auto call = std::make_shared<Call>(loop_.context());
   call->address = address;
@@ -56,14 +77,11 @@ void PeerTransport::try_tls(const std::string& address, CallDone done) {
 }
 
 void PeerTransport::begin(const std::shared_ptr<Call>& call) {
-  call->deadline.expires_after(std::chrono::nanoseconds(kHandshakeLimit));
-  call->deadline.async_wait([call](const ErrorCodeT& error) {
-    if (!error) call->finish(Error{ErrorCode::kUnavailable, "no answer in time"});
-  });
-  names_.find(call->address, [this, call](const Result<tcp::endpoint>& endpoint) {
+  Call::limit(call, kHandshakeLimit);
+  names_.find(call->address, [this, call](const Result<Endpoints>& endpoints) {
     if (!call->done) return;  // too late
-    if (!endpoint) return loop_.post([call, error = endpoint.error()] { call->finish(error); });
-    call->endpoint = *endpoint;
+    if (!endpoints) return loop_.post([call, error = endpoints.error()] { call->finish(error); });
+    call->endpoints = *endpoints;
     connect(call);
   });
 }
@@ -73,7 +91,9 @@ void PeerTransport::connect(const std::shared_ptr<Call>& call) {
   call->secret = secrets[std::min(call->attempt, secrets.size() - 1)];
   call->nonce.clear();
   call->socket = PeerSocket(tcp::socket(loop_.context()));
-  call->socket.next().async_connect(call->endpoint, [this, call](const ErrorCodeT& error) { converse(call, error); });
+  connect_to_any(call->socket.next(), call->endpoints, kHandshakeLimit, [this, call](const ErrorCodeT& error) {
+    if (call->done) converse(call, error);
+  });
 }
 
 void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
@@ -100,7 +120,7 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT
     hello.channel = kCallChannel;
     hello.nonce = call->nonce = random_nonce();
     call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->secret));
-    append_frame(call->buffer, call->request);
+    if (call->member.value == 0) append_frame(call->buffer, call->request);
     asio::async_write(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
       if (hung_up(error)) return hello_refused(call);
       if (!call->failed(error)) read_welcome(call);
@@ -120,10 +140,27 @@ void PeerTransport::read_welcome(const std::shared_ptr<Call>& call) {
     asio::async_read(call->socket, asio::buffer(call->buffer), [call](const ErrorCodeT& error, size_t) {
       if (call->failed(error)) return;
       const auto welcome = PeerWelcome::decode(call->buffer, bound_nonce(call->nonce, call->socket), call->secret);
-      if (welcome && welcome->accepted) return read_answer(call);
+      if (welcome && welcome->accepted)
+        return call->member.value == 0 ? read_answer(call) : send_admin_request(call, *welcome);
       call->finish(Error{ErrorCode::kUnavailable,
                          call->address + ": " + (welcome ? welcome->reason : "another peer.secret or version")});
     });
+  });
+}
+
+void PeerTransport::send_admin_request(const std::shared_ptr<Call>& call, const PeerWelcome& welcome) {
+  if (!call->done) return;  // too late
+  if (welcome.from.node != call->member) {
+    const char* why = welcome.from.node.value == 0 ? ": the node there is still starting" : ": another node is there";
+    return call->finish(Error{ErrorCode::kUnavailable, call->address + why});
+  }
+  const Instant now = RealClock().now();
+  Call::limit(call, call->answer_by > now ? call->answer_by - now : 0);
+  call->in_doubt = true;
+  call->buffer.clear();
+  append_frame(call->buffer, call->request);
+  asio::async_write(call->socket, asio::buffer(call->buffer), [call](const ErrorCodeT& error, size_t) {
+    if (!call->failed(error)) read_answer(call);
   });
 }
 
@@ -140,7 +177,9 @@ void PeerTransport::read_answer(const std::shared_ptr<Call>& call) {
                        const auto checked = check_frame_payload(header, call->buffer);
                        if (!checked) return call->finish(with_context(checked.error(), call->address));
                        if (call->buffer.starts_with('+')) return call->finish(call->buffer.substr(1));
-                       call->finish(Error{ErrorCode::kUnavailable, call->buffer.empty() ? "" : call->buffer.substr(1)});
+                       call->in_doubt = false;
+                       const auto code = call->member.value != 0 ? ErrorCode::kUnsupported : ErrorCode::kUnavailable;
+                       call->finish(Error{code, call->buffer.empty() ? "" : call->buffer.substr(1)});
                      });
   });
 }

@@ -52,7 +52,7 @@ void notice_end(tcp::socket& socket) {
 struct PeerTransport::Outgoing {
   Outgoing(asio::io_context& context, Key k) : key(k), socket(tcp::socket(context)) {}
   Key key;
-  tcp::endpoint endpoint;
+  Endpoints endpoints;
   PeerSocket socket;
   size_t attempt = 0;  // counts the secrets that were tried
   std::string secret;  // of this attempt
@@ -137,10 +137,10 @@ void PeerTransport::dial(const Key& key) {
   if (out->state != Outgoing::State::kIdle) return;
   out->state = Outgoing::State::kConnecting;
   out->dialled_at = RealClock().now();
-  names_.find(address->second, [this, o = out](const Result<tcp::endpoint>& endpoint) {
+  names_.find(address->second, [this, o = out](const Result<Endpoints>& endpoints) {
     if (closed_ || o->dead) return;
-    if (!endpoint) return lost(o, false);
-    o->endpoint = *endpoint;
+    if (!endpoints) return lost(o, false);
+    o->endpoints = *endpoints;
     connect(o);
   });
 }
@@ -151,7 +151,7 @@ void PeerTransport::connect(const std::shared_ptr<Outgoing>& out) {
   out->secret = secrets[std::min(out->attempt, secrets.size() - 1)];
   limit(out, kConnectLimit);
   out->socket = PeerSocket(tcp::socket(loop_.context()));
-  out->socket.next().async_connect(out->endpoint, [this, out](const ErrorCodeT& error) {
+  connect_to_any(out->socket.next(), out->endpoints, kConnectLimit, [this, out](const ErrorCodeT& error) {
     if (out->dead) return;
     if (error) return lost(out, error == asio::error::connection_refused);
     ErrorCodeT ignored;
@@ -295,7 +295,7 @@ void PeerTransport::secure(const std::shared_ptr<Outgoing>& out) {
   }
   const auto candidate = std::make_shared<Outgoing>(loop_.context(), out->key);
   candidate->role = Outgoing::Role::kCandidate;
-  candidate->endpoint = out->endpoint;
+  candidate->endpoints = out->endpoints;
   candidate->partner = out;
   out->partner = candidate;
   connect(candidate);
@@ -564,11 +564,16 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
         events_->on_frame(in->from, in->channel, std::move(*frame));
         continue;
       }
-      events_->on_call(std::string(frame->view()), [in](Result<std::string> answer) {
+      CallDone reply = [in](Result<std::string> answer) {
         auto bytes = std::make_shared<std::string>();
         append_frame(*bytes, answer ? "+" + *answer : "-" + answer.error().message);
         asio::async_write(in->socket, asio::buffer(*bytes), [in, bytes](const ErrorCodeT&, size_t) {});
-      });
+      };
+      if (admin_calls_ && frame->view().starts_with(kAdminCallKind)) {
+        admin_calls_(frame->view(), std::move(reply));
+      } else {
+        events_->on_call(std::string(frame->view()), std::move(reply));
+      }
     }
     if (in->frames.failed()) {
       log_(LogLevel::kWarn, fmt::format("closing a connection from node {} (channel {}): {}", in->from.node.value,

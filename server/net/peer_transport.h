@@ -45,6 +45,14 @@ class PeerTransport final : public Transport {
   Traffic traffic(NodeId peer, Channel channel) const override;
   void call(const std::string& address, std::string request, CallDone done) override;
 
+  // Calls the admin API of a member. The request leaves only after that node has proved who it is, and the answer may
+  // take until `limit`. Errors: kUnavailable, the request was not sent; kOutcomeUnknown, it was sent and no answer
+  // came; kUnsupported, the node has refused the call, as one of an older release does.
+  void call_admin(NodeId node, const std::string& address, std::string request, Duration limit, CallDone done);
+  // `serve` gets the calls that begin with kAdminCallKind. It answers each once, on this loop.
+  using AdminCalls = std::function<void(std::string_view request, CallDone done)>;
+  void serve_admin_calls(AdminCalls serve) { admin_calls_ = std::move(serve); }
+
   // Makes a handshake of TLS with the present certificates, and hangs up. `done` gets why one side refuses the other,
   // or an empty text. An error means that there is no verdict: the peer does not answer, or one side has no TLS.
   void try_tls(const std::string& address, CallDone done);
@@ -94,6 +102,7 @@ class PeerTransport final : public Transport {
   void connect(const std::shared_ptr<Call>& call);
   void converse(const std::shared_ptr<Call>& call, const boost::system::error_code& connected);
   void read_welcome(const std::shared_ptr<Call>& call);
+  static void send_admin_request(const std::shared_ptr<Call>& call, const PeerWelcome& welcome);
   static void read_answer(const std::shared_ptr<Call>& call);
 
   // Bytes, by channel; above: reconnect.
@@ -107,6 +116,7 @@ class PeerTransport final : public Transport {
   std::function<void(LogLevel, std::string_view)> log_;
   Refusals refusals_;
   TransportEvents* events_ = nullptr;
+  AdminCalls admin_calls_;
   std::string cluster_;
   PeerIdentity self_;
   std::map<NodeId, std::string> addresses_;

@@ -19,9 +19,9 @@ constexpr uint32_t kMagic = 0x324E5243;  // "CRN2"
 constexpr size_t kProofBytes = 32;
 constexpr size_t kSmallFrameBytes = 256;
 constexpr uint8_t kContinues = 0x80;  // in the byte of the channel
-// Far above what is sent there: a heartbeat names nodes, joining sends and lists addresses.
+// Far above what is sent there: a heartbeat names nodes.
 constexpr uint64_t kLinkFrameBytesMax = 64u << 10;
-constexpr uint64_t kCallFrameBytesMax = 1u << 20;
+constexpr uint64_t kCallFrameBytesMax = 16u << 20;  // The answers of the admin API need the most.
 
 std::string proof(std::string_view role, std::string_view nonce, std::string_view body, std::string_view secret) {
   std::string text(role);

@@ -24,6 +24,8 @@ inline constexpr size_t kNonceBytes = 16;
 inline constexpr Duration kHandshakeLimit = 5 * kSecond;
 inline constexpr size_t kHelloBytesMax = 4096;  // nothing larger is read before the other side has proved itself
 inline constexpr uint8_t kCallChannel = 3;      // one request, one answer, then the end
+// The first byte of a call that carries a request to the admin API. No FrameKind of the core may have this value.
+inline constexpr char kAdminCallKind = '\x80';
 
 struct PeerHello {
   std::string cluster;  // 16 bytes, or empty on kCallChannel

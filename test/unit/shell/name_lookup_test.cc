@@ -11,14 +11,12 @@ using namespace cairn;
 using namespace cairn::server;
 
 namespace {
-using Endpoint = NameLookup::Endpoint;
-
-Endpoint endpoint(uint16_t port) { return {boost::asio::ip::make_address("127.0.0.1"), port}; }
+Endpoints endpoint(uint16_t port) { return {{boost::asio::ip::make_address("127.0.0.1"), port}}; }
 
 struct NameLookupFixture {
   // The name server answers what the test puts into `answers`, one after another.
   struct Server {
-    std::promise<Result<Endpoint>> answers[3];
+    std::promise<Result<Endpoints>> answers[3];
     std::atomic<size_t> asked = 0;
   };
   std::shared_ptr<Server> server = std::make_shared<Server>();
@@ -26,10 +24,10 @@ struct NameLookupFixture {
   EventLoop loop{clock};
   boost::asio::executor_work_guard<boost::asio::io_context::executor_type> work{loop.context().get_executor()};
   NameLookup names{loop, [s = server](const std::string&) { return s->answers[s->asked++].get_future().get(); }};
-  std::vector<Result<Endpoint>> found;
+  std::vector<Result<Endpoints>> found;
 
   void find(const std::string& address) {
-    names.find(address, [this](Result<Endpoint> result) { found.push_back(std::move(result)); });
+    names.find(address, [this](Result<Endpoints> result) { found.push_back(std::move(result)); });
   }
   void run_until(size_t answers) {
     while (found.size() < answers) loop.context().run_one();
@@ -42,7 +40,7 @@ TEST_CASE("numbers are answered at once, while a name server is silent") {
   f.find("node-2:7379");
   f.find("[::1]:7379");
   REQUIRE(f.found.size() == 1);
-  CHECK(f.found[0]->port() == 7379);
+  CHECK(f.found[0]->front().port() == 7379);
   f.server->answers[0].set_value(endpoint(1));
   f.run_until(2);
   CHECK(*f.found[1] == endpoint(1));
@@ -70,7 +68,7 @@ TEST_CASE("a name that was found before is reached while the name server is sile
 }
 
 TEST_CASE("a lookup may end after those who asked have gone") {
-  const auto answer = std::make_shared<std::promise<Result<Endpoint>>>();
+  const auto answer = std::make_shared<std::promise<Result<Endpoints>>>();
   const auto ended = std::make_shared<std::promise<void>>();
   std::future<void> end = ended->get_future();
   {
@@ -78,7 +76,7 @@ TEST_CASE("a lookup may end after those who asked have gone") {
     EventLoop loop(clock);
     NameLookup names(loop, [answer, done = std::shared_ptr<void>(nullptr, [ended](void*) { ended->set_value(); })](
                                const std::string&) { return answer->get_future().get(); });
-    names.find("node-2:7379", [](const Result<Endpoint>&) { FAIL("nobody waits"); });
+    names.find("node-2:7379", [](const Result<Endpoints>&) { FAIL("nobody waits"); });
   }
   answer->set_value(endpoint(1));
   end.get();
