@@ -4,8 +4,10 @@
 #include <fmt/format.h>
 
 #include <array>
-#include <charconv>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/string_body.hpp>
 
+#include "base/ascii.h"
 #include "server/backup/cipher.h"
 #include "server/client/blocking_stream.h"
 #include "server/http/http_guard.h"
@@ -33,20 +35,69 @@ std::string request_text(const HttpCall& call) {
                      call.body);
 }
 
-// Up to the end of the connection, or until it is plain that this is no HTTP.
-std::string receive_answer(BlockingStream& stream) {
+constexpr uint32_t kAnswerHeaderBytesMax = 64 * 1024;
+
+// Reads one message. `unparsed` has the bytes that have come and that the parser has not taken yet.
+using AnswerParser = boost::beast::http::response_parser<boost::beast::http::string_body>;
+HttpAnswer::Failure receive_message(BlockingStream& stream, AnswerParser& parser, std::string& unparsed) {
+  using Failure = HttpAnswer::Failure;
   constexpr std::string_view kStart = "HTTP/";
-  std::string reply;
   std::array<char, 16384> buffer{};
-  while (reply.size() <= kHttpAnswerMax && kStart.starts_with(std::string_view(reply).substr(0, kStart.size()))) {
+  while (!parser.is_done()) {
+    // The parser would wait for the end of a header, which a port of another kind never sends.
+    if (!parser.got_some() && !kStart.starts_with(std::string_view(unparsed).substr(0, kStart.size())))
+      return Failure::kNotHttp;
+    boost::system::error_code error = boost::beast::http::error::need_more;
+    if (unparsed.size() >= (parser.got_some() ? 1 : kStart.size())) {
+      error = {};
+      unparsed.erase(0, parser.put(boost::asio::buffer(unparsed), error));
+    }
+    if (!error) continue;
+    if (error == boost::beast::http::error::body_limit) return Failure::kTooLong;
+    if (error != boost::beast::http::error::need_more) return Failure::kNotHttp;
     const size_t got = stream.receive(buffer);
-    if (got == 0) break;
-    reply.append(buffer.data(), got);
+    unparsed.append(buffer.data(), got);
+    if (got != 0) continue;
+    // A body without a stated length ends with the connection. Any other answer that ends here is cut short.
+    if (stream.timed_out() || !parser.is_header_done() || !parser.need_eof()) return Failure::kSilent;
+    parser.put_eof(error);
   }
-  return reply;
+  return Failure::kNone;
+}
+
+// A proxy may send interim answers, such as 100 Continue, before the final one.
+HttpAnswer receive_answer(BlockingStream& stream, bool has_body) {
+  constexpr int kInterimAnswersMax = 8;
+  HttpAnswer answer;
+  std::string unparsed;
+  for (int interim = 0; interim <= kInterimAnswersMax; ++interim) {
+    AnswerParser parser;
+    parser.header_limit(kAnswerHeaderBytesMax);
+    parser.body_limit(kHttpAnswerMax);
+    parser.skip(!has_body);
+    answer.failure = receive_message(stream, parser, unparsed);
+    if (answer.failure == HttpAnswer::Failure::kNotHttp) answer.body = unparsed;
+    if (answer.failure != HttpAnswer::Failure::kNone) return answer;
+    if (parser.get().result_int() < 200) continue;
+    answer.status = static_cast<int>(parser.get().result_int());
+    for (const auto& field : parser.get())
+      answer.head += "\r\n" + ascii_lower(field.name_string()) + ": " + std::string(field.value());
+    answer.body = std::move(parser.get().body());
+    return answer;
+  }
+  answer.failure = HttpAnswer::Failure::kNotHttp;
+  return answer;
 }
 
 }  // namespace
+
+std::string HttpAnswer::field(std::string_view name) const {
+  const std::string start = fmt::format("\r\n{}: ", name);
+  const size_t at = head.find(start);
+  if (at == std::string::npos) return {};
+  const std::string rest = head.substr(at + start.size());
+  return rest.substr(0, rest.find('\r'));
+}
 
 HttpAnswer http_call(const HttpCall& call) {
   HttpAnswer answer;
@@ -58,24 +109,15 @@ HttpAnswer http_call(const HttpCall& call) {
   }
   BlockingStream& stream = **dialled;
   const bool open = stream.shake();
-  if (open) stream.send(request_text(call));
-  std::string reply = open ? receive_answer(stream) : "";
+  answer.failure = HttpAnswer::Failure::kSilent;
+  if (open) {
+    stream.send(request_text(call));
+    answer = receive_answer(stream, call.method != "HEAD");
+  }
   answer.timed_out = stream.timed_out();
-  const size_t end = reply.find("\r\n\r\n");
-  if (!stream.failure().empty() || (!open && !answer.timed_out)) {
+  if (answer.status == 0 && (!stream.failure().empty() || (!open && !answer.timed_out))) {
     answer.failure = HttpAnswer::Failure::kTls;
     answer.body = stream.failure().empty() ? "it hung up in the handshake of TLS" : stream.failure();
-  } else if (reply.empty()) {
-    answer.failure = HttpAnswer::Failure::kSilent;
-  } else if (reply.size() > kHttpAnswerMax) {
-    answer.failure = HttpAnswer::Failure::kTooLong;
-  } else if (!reply.starts_with("HTTP/1.") || end == std::string::npos || end < 12) {
-    answer.failure = HttpAnswer::Failure::kNotHttp;
-    answer.body = std::move(reply);
-  } else {
-    std::from_chars(&reply[9], &reply[12], answer.status);
-    answer.head = reply.substr(0, end + 2);
-    answer.body = reply.substr(end + 4);
   }
   return answer;
 }

@@ -32,9 +32,11 @@ struct HttpAnswer {
   enum class Failure : uint8_t { kNone, kUnknownHost, kNoConnection, kSilent, kNotHttp, kTooLong, kTls };
   Failure failure = Failure::kNone;
   int status = 0;          // 0 after a failure
-  std::string head;        // the lines of the header
+  std::string head;        // The fields of the header, each as "\r\nname: value" with the name in lower case.
   std::string body;        // After kNotHttp this is what came instead, and after kTls the reason.
   bool timed_out = false;  // After kSilent, this says that the connection was still open.
+
+  std::string field(std::string_view name) const;  // `name` is in lower case. Empty: the header has no such field.
 };
 
 inline constexpr size_t kHttpAnswerMax = size_t{256} << 20U;
