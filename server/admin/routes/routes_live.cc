@@ -1,12 +1,14 @@
-// What changes in a running node: its configuration, and the list of its slow commands.
+// What changes in a running node: its configuration, and the figures of its commands.
 #include <fmt/format.h>
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
 #include "server/admin/keyspace_figures.h"
+#include "server/session/parts/command_stats.h"
 
 namespace cairn::server {
 namespace {
@@ -104,6 +106,26 @@ json figures_json(const NodeAdmin& node) {
   return list;
 }
 
+json command_figures_json(const CommandStats& stats) {
+  json list = json::array();
+  const auto add = [&](const std::string& name, const CommandStats::Entry& entry) {
+    if (entry.calls.get() == 0 && entry.rejected.get() == 0) return;
+    const auto quantile = [&](double share) { return entry.times ? json(entry.times->quantile_us(share)) : json(); };
+    list.push_back({{"command", name},
+                    {"calls", entry.calls.get()},
+                    {"failed", entry.failed.get()},
+                    {"rejected", entry.rejected.get()},
+                    {"total_us", entry.us.get()},
+                    {"p50_us", quantile(0.5)},
+                    {"p99_us", quantile(0.99)}});
+  };
+  for (const CommandSpec& spec : command_table()) add(ascii_lower(spec.name), stats.of(spec));
+  size_t place = CommandStats::kCommandsMax;
+  for (const SubcommandSpec& sub : subcommand_table())
+    add(ascii_lower(sub.container) + "|" + ascii_lower(sub.name), stats.by_command.at(place++));
+  return list;
+}
+
 }  // namespace
 
 void add_live_routes(RouteTable& table, const AdminSources& s) {
@@ -119,6 +141,18 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/KeyspaceFigures"}})",
                     "The oldest keyspace first"}},
        .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(figures_json(*s.node))); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/node/commands",
+       .id = "listCommandFigures",
+       .summary = "Calls and latency by command, of this node's clients since its start or CONFIG RESETSTAT",
+       .access = Access::kViewer,
+       .runs_on = RunsOn::kRangeLoop,
+       .parameters = {},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/CommandFigures"}})",
+                    "The commands that clients have sent"}},
+       .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(command_figures_json(*s.stats))); }});
   if (s.live.apply_config) {
     table.push_back(
         {.method = "PATCH",

@@ -5,19 +5,12 @@
 #include "base/text.h"
 #include "server/admin/routes/data/key_reader.h"
 #include "server/commands/generic/ordered_page.h"
-#include "server/commands/generic/scan.h"
 #include "server/commands/rows/glob.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
-
-struct WantedKeys {
-  std::string prefix;   // With a pattern, this is its part before the first special character.
-  std::string pattern;  // Empty: all keys with the prefix are wanted.
-  std::string type;     // The type as the API names it. Empty: any type.
-};
 
 // Searches in rounds of one command each. Keys with an order are read by CAIRN.RANGE from the prefix on. All others are
 // read by SCAN, which has to pass every key of the keyspace. A request therefore stops after kSearchTime, with the keys
@@ -31,6 +24,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 
   KeySearch(std::shared_ptr<KeyReader> reader, WantedKeys wanted, uint64_t limit)
       : reader_(std::move(reader)),
+        scan_pattern_(wanted.scan_pattern()),
         prefix_(std::move(wanted.prefix)),
         pattern_(std::move(wanted.pattern)),
         type_(type_in_commands(wanted.type)),
@@ -62,20 +56,11 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   bool matches(std::string_view key) const { return pattern_.empty() || glob_matches(pattern_, key); }
   bool is_full() const { return keys_.size() >= limit_ || key_bytes_ >= kPageKeyBytes; }
 
-  std::string pattern() const {
-    if (!pattern_.empty()) return pattern_;
-    std::string text;
-    for (const char c : prefix_) {
-      if (std::string_view("*?[]\\").contains(c)) text += '\\';
-      text += c;
-    }
-    return text + '*';
-  }
-
   void ask() {
     const std::string count = std::to_string(round_keys_);
-    KeyReader::Command command = in_order_ ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
-                                           : KeyReader::Command{"SCAN", *cursor_, "MATCH", pattern(), "COUNT", count};
+    KeyReader::Command command = in_order_
+                                     ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
+                                     : KeyReader::Command{"SCAN", *cursor_, "MATCH", scan_pattern_, "COUNT", count};
     if (!in_order_ && !type_.empty()) command.insert(command.end(), {"TYPE", type_});
     reader_->read({command},
                   [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
@@ -134,10 +119,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 
   // The share of the keyspace's slots that SCAN has passed. Null: that is not known.
   json searched_share() const {
-    uint64_t position = 0;
     if (!cursor_) return 1;
-    if (in_order_ || !parse_whole_text(*cursor_, position) || position >= kScanCursorEnd) return nullptr;
-    return static_cast<double>(position) / static_cast<double>(kScanCursorEnd);
+    return in_order_ ? json(nullptr) : scanned_share(*cursor_);
   }
 
   void finish() {
@@ -156,7 +139,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   }
 
   const std::shared_ptr<KeyReader> reader_;
-  const std::string prefix_, pattern_;
+  const std::string scan_pattern_, prefix_, pattern_;
   const std::string type_;  // As TYPE answers. Empty: any type.
   const uint64_t limit_;
   const bool in_order_;
@@ -171,18 +154,12 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 }  // namespace
 
 void answer_key_listing(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
-  const auto prefix = decoded_member(*call, "prefix"), cursor = decoded_member(*call, "cursor");
-  if (!prefix || !cursor) return done((prefix ? cursor : prefix).error().reply());
-  const auto pattern = decoded_member(*call, "pattern");
-  if (!pattern) return done(pattern.error().reply());
-  if (!pattern->empty() && !prefix->empty())
-    return done(Problem{.status = 400, .detail = "give a prefix or a pattern, not both", .field = "pattern"}.reply());
-  WantedKeys wanted{.prefix = pattern->empty() ? *prefix : pattern->substr(0, pattern->find_first_of("*?[\\")),
-                    .pattern = *pattern,
-                    .type = call->body.value("type", "")};
-  const auto reader = KeyReader::open(sources, call, done, wanted.prefix);
+  auto wanted = WantedKeys::of(*call);
+  const auto cursor = decoded_member(*call, "cursor");
+  if (!wanted || !cursor) return done((wanted ? cursor.error() : wanted.error()).reply());
+  const auto reader = KeyReader::open(sources, call, done, wanted->prefix);
   if (!reader) return done(reader.error().reply());
-  std::make_shared<KeySearch>(*reader, std::move(wanted), call->body.value("limit", uint64_t{50}))->start(*cursor);
+  std::make_shared<KeySearch>(*reader, std::move(*wanted), call->body.value("limit", uint64_t{50}))->start(*cursor);
 }
 
 }  // namespace cairn::server

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
+#include "server/commands/generic/scan.h"
 #include "server/coordination/clients/admin_command_runner.h"
 #include "server/node/node_admin.h"
 #include "server/resp/reply_parser.h"
@@ -190,6 +191,33 @@ std::expected<std::string, Problem> decoded_member(const RouteCall& call, const 
                                  .detail = name + " has a % without two hexadecimal digits behind it",
                                  .hint = "It is percent-encoded: write %25 for a percent sign.",
                                  .field = name});
+}
+
+std::expected<WantedKeys, Problem> WantedKeys::of(const RouteCall& call) {
+  const auto prefix = decoded_member(call, "prefix"), pattern = decoded_member(call, "pattern");
+  if (!prefix || !pattern) return std::unexpected((prefix ? pattern : prefix).error());
+  if (!pattern->empty() && !prefix->empty())
+    return std::unexpected(
+        Problem{.status = 400, .detail = "give a prefix or a pattern, not both", .field = "pattern"});
+  return WantedKeys{.prefix = pattern->empty() ? *prefix : pattern->substr(0, pattern->find_first_of("*?[\\")),
+                    .pattern = *pattern,
+                    .type = call.body.value("type", "")};
+}
+
+std::string WantedKeys::scan_pattern() const {
+  if (!pattern.empty()) return pattern;
+  std::string text;
+  for (const char c : prefix) {
+    if (std::string_view("*?[]\\").contains(c)) text += '\\';
+    text += c;
+  }
+  return text + '*';
+}
+
+json scanned_share(const std::string& cursor) {
+  uint64_t position = 0;
+  if (!parse_whole_text(cursor, position) || position >= kScanCursorEnd) return nullptr;
+  return static_cast<double>(position) / static_cast<double>(kScanCursorEnd);
 }
 
 std::string_view type_in_commands(std::string_view shown) {

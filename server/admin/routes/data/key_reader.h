@@ -1,4 +1,4 @@
-// What the two routes of the key browser share: reading a keyspace by commands, and describing its keys.
+// What the routes of the key browser share: reading a keyspace by commands, and describing its keys.
 #pragma once
 
 #include <expected>
@@ -79,7 +79,21 @@ std::expected<std::string, Problem> decoded_member(const RouteCall& call, const 
 std::string_view type_in_commands(std::string_view shown);
 Problem foreign_cursor();  // A 400 for a cursor that no page has given out.
 
-// The handlers of POST /v1/keys/list (key_listing.cc) and POST /v1/keys/value (value_pages.cc).
+// The keys that a request's members `prefix`, `pattern` and `type` select.
+struct WantedKeys {
+  std::string prefix;   // With a pattern, this is its part before the first special character.
+  std::string pattern;  // Empty: all keys with the prefix are wanted.
+  std::string type;     // The type as the API names it. Empty: any type.
+
+  static std::expected<WantedKeys, Problem> of(const RouteCall& call);
+  std::string scan_pattern() const;
+};
+// The share of a keyspace's slots that SCAN has passed at this cursor. Null: that is not known.
+nlohmann::json scanned_share(const std::string& cursor);
+
+// The handlers of POST /v1/keys/list (key_listing.cc), /v1/keys/count (key_counts.cc) and /v1/keys/value
+// (value_pages.cc).
+void answer_key_count(const AdminSources& sources, const CallPointer& call, const AdminDone& done);
 void answer_key_listing(const AdminSources& sources, const CallPointer& call, const AdminDone& done);
 void answer_value_page(const AdminSources& sources, const CallPointer& call, const AdminDone& done);
 

@@ -132,6 +132,10 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
       "KeySearch", "KeyListing",
       [&sources](const CallPointer& call, const AdminDone& done) { answer_key_listing(sources, call, done); }));
   table.push_back(key_browser_route(
+      "/v1/keys/count", "countKeys", "How many keys have a prefix, in all and by the next part of their names",
+      "KeyCountRequest", "KeyCounts",
+      [&sources](const CallPointer& call, const AdminDone& done) { answer_key_count(sources, call, done); }));
+  table.push_back(key_browser_route(
       "/v1/keys/value", "readValue", "One page of the value of a key, of any type", "ValueRequest", "ValuePage",
       [&sources](const CallPointer& call, const AdminDone& done) { answer_value_page(sources, call, done); }));
 }
