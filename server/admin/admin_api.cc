@@ -1,7 +1,9 @@
 #include "server/admin/admin_api.h"
 
 #include "base/version.h"
+#include "server/admin/node_names.h"
 #include "server/admin/openapi.h"
+#include "server/node/node_admin.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {
@@ -64,6 +66,9 @@ AdminDone naming_process(Instant started, AdminDone done) {
 AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(sources), guard_(std::move(guard)) {
   sources_.guard = &guard_.metrics();
   sources_.prometheus = &prometheus_;
+  sources_.forward = [this](NodeId node, AdminRequest request, AdminDone done) {
+    forwarder_->forward_to(node, std::move(request), std::move(done));
+  };
   RouteTable table;
   const auto texts = std::make_shared<Descriptions>();
   add_health_routes(table, sources_);
@@ -88,22 +93,55 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_transaction_routes(table, sources_);
   add_index_routes(table, sources_);
   add_user_routes(table, sources_);
+  sessions_.add_routes(table);
   add_console_routes(table);
   describe(table, *texts);
-  router_ = std::make_unique<Router>(std::move(table), *sources_.range_executor);
+  router_ = std::make_unique<Router>(std::move(table), *sources_.range_executor,
+                                     [this](std::string_view name, std::string_view field) {
+                                       return node_named(sources_.node->directory(), name, field);
+                                     });
+  forwarder_ = std::make_unique<AdminForwarder>(
+      sources_, logins_, [this](AdminRequest request, AdminDone done) { serve(std::move(request), std::move(done)); });
 }
 
 void AdminApi::handle(AdminRequest request, AdminDone done) const {
   if (const auto refused = guard_.refuse(request, true)) return done(refused->reply());
+  request.login = sessions_.login_of(request);
+  auto destination = take_destination(request);
+  if (!destination) return done(destination.error().reply());
+  if (destination->node.empty()) return serve(std::move(request), std::move(done));
+  forward(std::move(request), std::move(*destination), std::move(done));
+}
+
+// Only a caller who may ask this node is forwarded. Whether the role suffices is decided where the request runs. An
+// open route needs no login here either; a login only adds the names of the nodes to its answer.
+void AdminApi::forward(AdminRequest request, AdminDestination destination, AdminDone done) const {
+  const Route* route = router_->route_of(request);
+  const bool names_login = request.header("authorization") != nullptr;
+  if (router_->open(request.target) && logins_.needs_login() && !names_login)
+    return forwarder_->forward({std::move(request), route, std::move(destination)}, std::move(done));
+  const auto kept = std::make_shared<AdminRequest>(std::move(request));
+  logins_.admit(kept, route, Access::kViewer,
+                [this, kept, route, destination = std::move(destination),
+                 done = std::move(done)](const std::expected<Caller, Problem>& caller) {
+                  if (!caller && !router_->open(kept->target)) return done(caller.error().reply());
+                  kept->caller = caller.value_or(Caller{});
+                  forwarder_->forward({std::move(*kept), route, destination}, done);
+                });
+}
+
+void AdminApi::serve(AdminRequest request, AdminDone done) const {
   if (router_->open(request.target)) return router_->handle(std::move(request), std::move(done));
   const Route* route = router_->route_of(request);
   const auto kept = std::make_shared<AdminRequest>(std::move(request));
-  logins_.admit(kept, route, [this, kept, route, done = std::move(done)](const std::expected<Caller, Problem>& caller) {
-    if (!caller) return done(caller.error().reply());
-    kept->caller = *caller;
-    AdminDone noted = audited(*kept, route, naming_process(sources_.started, done));
-    router_->handle(std::move(*kept), std::move(noted));
-  });
+  const Access needed = route != nullptr ? route->access.least : Access::kViewer;
+  logins_.admit(kept, route, needed,
+                [this, kept, route, done = std::move(done)](const std::expected<Caller, Problem>& caller) {
+                  if (!caller) return done(caller.error().reply());
+                  kept->caller = *caller;
+                  AdminDone noted = audited(*kept, route, naming_process(sources_.started, done));
+                  router_->handle(std::move(*kept), std::move(noted));
+                });
 }
 
 // A Prometheus sends many requests a second, so its lines are counted together.

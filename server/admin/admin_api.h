@@ -8,7 +8,9 @@
 #include <vector>
 
 #include "base/executor.h"
+#include "server/admin/admin_forwarder.h"
 #include "server/admin/admin_logins.h"
+#include "server/admin/admin_sessions.h"
 #include "server/admin/live_sources.h"
 #include "server/admin/metrics_text.h"
 #include "server/http/http_guard.h"
@@ -65,6 +67,8 @@ struct AdminSources {
   Instant started = 0;
   // On any thread. `often`: equal events are counted together, as failures are.
   std::function<void(const AuditEvent&, bool often)> audit = {};
+  // Has another node answer a request, whose login that node judges anew. On any thread; see AdminForwarder.
+  std::function<void(NodeId, AdminRequest, AdminDone)> forward = {};
   const Counter* audit_lines_lost = nullptr;
   backup::BackupService* backups = nullptr;  // on the range loop
   std::function<bool()> stopping = {};       // Whether the process has begun to shut down. On the range loop.
@@ -79,11 +83,15 @@ class AdminApi {
   void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // on any thread
 
  private:
+  void serve(AdminRequest request, AdminDone done) const;  // Runs the request on this node.
+  void forward(AdminRequest request, AdminDestination destination, AdminDone done) const;
   AdminDone audited(const AdminRequest& request, const Route* route, AdminDone done) const;
 
   AdminSources sources_;
   HttpGuard guard_;
   AdminLogins logins_{sources_, guard_};
+  AdminSessions sessions_;
+  std::unique_ptr<AdminForwarder> forwarder_;
   PrometheusMetrics prometheus_;
   std::unique_ptr<Router> router_;
 };

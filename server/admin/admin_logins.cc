@@ -10,6 +10,7 @@
 #include "server/admin/admin_api.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
+#include "server/http/arguments.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
@@ -45,27 +46,30 @@ std::string from_base64(std::string_view text) {
   return {out.begin(), out.begin() + std::max(size - padding, 0)};
 }
 
+WrongLogin wrong_password() { return {"the user or the password is wrong, or the user is off"}; }
+
 // Only stored passwords count: neither `nopass` nor `requirepass` opens this API.
-Identified by_password(const AdminRequest& request, std::string_view encoded, const acl::UserTable& table) {
-  if (!request.tls && !request.from_loopback)
-    return std::unexpected(WrongLogin{"a password is taken only over TLS or loopback"});
-  const std::string pair = from_base64(encoded);
-  WrongLogin wrong{"the user or the password is wrong, or the user is off"};
-  // Names may have colons too.
-  for (size_t colon = pair.find(':'); colon <= acl::UserTable::kNameBytesMax; colon = pair.find(':', colon + 1)) {
-    const auto user = table.find(std::string_view(pair).substr(0, colon));
-    if (user == nullptr && colon != pair.find(':')) continue;
-    const std::string hash = acl::hash_of_secret(std::string_view(pair).substr(colon + 1));
-    if (user == nullptr) continue;
-    const auto is_it = [&](const std::string& known) { return acl::same_hash(known, hash); };
-    if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled) return caller_for(user, Proof::kPassword);
-    wrong.user = user->name;
-  }
-  return std::unexpected(std::move(wrong));
+Identified by_password_hash(const acl::UserTable::Pointer& user, const std::string& hash) {
+  if (user == nullptr) return std::unexpected(wrong_password());
+  const auto is_it = [&](const std::string& known) { return acl::same_hash(known, hash); };
+  if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled) return caller_for(user, Proof::kPassword);
+  return std::unexpected(WrongLogin{wrong_password().why, user->name});
 }
 
-Identified by_token(std::string_view secret, const acl::UserTable& table, uint64_t wall_ms) {
-  const std::string hash = acl::hash_of_secret(secret);
+Identified by_password(std::string_view encoded, const acl::UserTable& table) {
+  const std::string pair = from_base64(encoded);
+  Identified caller = std::unexpected(wrong_password());
+  // Names may have colons too.
+  for (size_t colon = pair.find(':'); !caller && colon <= acl::UserTable::kNameBytesMax;
+       colon = pair.find(':', colon + 1)) {
+    const auto user = table.find(std::string_view(pair).substr(0, colon));
+    if (user == nullptr && colon != pair.find(':')) continue;
+    caller = by_password_hash(user, acl::hash_of_secret(std::string_view(pair).substr(colon + 1)));
+  }
+  return caller;
+}
+
+Identified by_token_hash(const std::string& hash, const acl::UserTable& table, uint64_t wall_ms) {
   for (const auto& [name, user] : table.users()) {
     for (const acl::Token& token : user->tokens) {
       if (!acl::same_hash(token.hash, hash)) continue;
@@ -80,12 +84,17 @@ Identified by_token(std::string_view secret, const acl::UserTable& table, uint64
 
 // A caller without a proof has not tried to log in.
 Identified identify(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
+  using Kind = HashedLogin::Kind;
+  const HashedLogin login = hashed_login_of(request);
   if (!acl::has_roles(table))
-    return request.header("authorization") == nullptr ? Identified()
-                                                      : std::unexpected(WrongLogin{"the token is wrong"});
-  if (const auto basic = credentials_of(request, "basic")) return by_password(request, *basic, table);
-  if (request.header("authorization") != nullptr)
-    return by_token(credentials_of(request, "bearer").value_or(""), table, RealClock().wall_ms());
+    return login.kind == Kind::kNone ? Identified() : std::unexpected(WrongLogin{"the token is wrong"});
+  if (login.kind == Kind::kToken) return by_token_hash(login.hash, table, RealClock().wall_ms());
+  if (login.kind == Kind::kPassword) {
+    if (!request.tls && !request.from_loopback)
+      return std::unexpected(WrongLogin{"a password is taken only over TLS or loopback"});
+    return request.login ? by_password_hash(table.find(login.user), login.hash)
+                         : by_password(credentials_of(request, "basic").value_or(""), table);
+  }
   if (request.certificate_name.empty() || (tls != nullptr && !tls->settings().admin_user_is_cn)) return Caller{};
   const auto user = table.find(request.certificate_name);
   if (user != nullptr && user->enabled) return caller_for(user, Proof::kCertificate);
@@ -106,6 +115,7 @@ Problem login_needed(std::string why, bool with_roles) {
 struct AdminLogins::Admission {
   std::shared_ptr<const AdminRequest> request;
   const Route* route = nullptr;
+  Access needed = Access::kAdmin;
   Admitted done;  // null: it has been called; on the admin thread, as the next one
   TimerId limit = 0;
   Duration waited = 0;  // on the range loop
@@ -122,11 +132,19 @@ AdminLogins::Table AdminLogins::table() const {
   return table_ != nullptr ? table_ : kInitial;
 }
 
-void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Admitted done) const {
-  const auto admission = std::make_shared<Admission>(request, route, std::move(done));
+bool AdminLogins::is_by_admin_token(const AdminRequest& request) const {
+  if (!request.login) return guard_.carries_token(request);
+  return guard_.has_token() && request.login->kind == HashedLogin::Kind::kToken &&
+         acl::same_hash(request.login->hash, acl::hash_of_secret(guard_.token()));
+}
+
+bool AdminLogins::needs_login() const { return guard_.has_token() || acl::has_roles(*table()); }
+
+void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
+                        Admitted done) const {
+  const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = table();
-  if (route == nullptr || last->version() == 0 || guard_.carries_token(*request))
-    return decide(*admission, last, false);
+  if (route == nullptr || last->version() == 0 || is_by_admin_token(*request)) return decide(*admission, last, false);
   // What tells why the range loop hangs must not wait for it.
   if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
@@ -157,8 +175,8 @@ void AdminLogins::decide(Admission& admission, const Table& table, bool outdated
   const AdminRequest& request = *admission.request;
   const bool with_roles = acl::has_roles(*table);
   if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
-  const Identified caller = guard_.carries_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
-                                                          : identify(request, *table, sources_.tls);
+  const Identified caller =
+      is_by_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin} : identify(request, *table, sources_.tls);
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
     if (!caller) note_refusal(sources_, request, caller.error().user, "auth", "admin-api");
@@ -166,7 +184,7 @@ void AdminLogins::decide(Admission& admission, const Table& table, bool outdated
     return done(std::unexpected(login_needed(why, with_roles)));
   }
   if (outdated) return done(std::unexpected(users_outdated()));
-  const Access needed = admission.route != nullptr ? admission.route->access.least : Access::kViewer;
+  const Access needed = admission.needed;
   if (caller->role < needed) {
     note_refusal(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
     return done(
@@ -179,6 +197,20 @@ void AdminLogins::decide(Admission& admission, const Table& table, bool outdated
     sources_.audit({"login", name_of(*caller), request.peer_host, object, "ok"}, true);
   }
   done(*caller);
+}
+
+HashedLogin hashed_login_of(const AdminRequest& request) {
+  if (request.login) return *request.login;
+  if (request.header("authorization") == nullptr) return {};
+  const auto basic = credentials_of(request, "basic");
+  if (!basic)
+    return {HashedLogin::Kind::kToken, {}, acl::hash_of_secret(credentials_of(request, "bearer").value_or(""))};
+  // Names and passwords may have colons, so only a login that has succeeded tells where the name ends.
+  const std::string pair = from_base64(*basic);
+  const auto& user = request.caller.user;
+  const size_t colon = user != nullptr ? user->name.size() : pair.find(':');
+  if (colon >= pair.size()) return {HashedLogin::Kind::kPassword};
+  return {HashedLogin::Kind::kPassword, pair.substr(0, colon), acl::hash_of_secret(pair.substr(colon + 1))};
 }
 
 Problem users_outdated() {
@@ -197,7 +229,7 @@ std::string name_of(const Caller& caller) {
   return caller.proof == Proof::kAdminToken ? "(admin.token)" : "(anybody)";
 }
 
-// Of the query only what the route knows, and no key.
+// Of the query only what the route knows, and no key. Parameters that came in the body are written as if in the query.
 std::string audited_text(const AdminRequest& request, const Route* route) {
   if (route == nullptr) return "(no such operation)";
   const size_t mark = std::min(request.target.find('?'), request.target.size());
@@ -210,6 +242,17 @@ std::string audited_text(const AdminRequest& request, const Route* route) {
     const auto known = std::ranges::find(route->parameters, name, &Parameter::name);
     if (known != route->parameters.end() && known->kind != ParameterKind::kBytes)
       text.append(text.contains('?') ? "&" : "?").append(item);
+  }
+  if (request.body.empty() || !takes_parameters_in_body(*route)) return text;
+  RouteCall call;
+  call.request = request;
+  (void)read_arguments(*route, call);
+  for (const Parameter& parameter : route->parameters) {
+    const std::string* value = call.text(parameter.name);
+    const auto has = [&](char mark) { return text.contains(fmt::format("{}{}=", mark, parameter.name)); };
+    if (value == nullptr || parameter.kind == ParameterKind::kBytes || is_in_path(*route, parameter.name)) continue;
+    if (!has('?') && !has('&'))
+      text += fmt::format("{}{}={}", text.contains('?') ? '&' : '?', parameter.name, percent_encode(*value));
   }
   return text;
 }

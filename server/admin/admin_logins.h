@@ -25,12 +25,15 @@ class AdminLogins {
 
   AdminLogins(const AdminSources& sources, const HttpGuard& guard) : sources_(sources), guard_(guard) {}
   void adopt(Table table);
-  // `route` is null if the request names none. `done` runs once, on the admin thread.
-  void admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Admitted done) const;
+  // `route` is null if the request names none. `needed` is the least role. `done` runs once, on the admin thread.
+  void admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
+             Admitted done) const;
+  bool needs_login() const;  // False: there is neither admin.token nor a user with a role, so anybody is an admin.
 
  private:
   struct Admission;
   Table table() const;
+  bool is_by_admin_token(const AdminRequest& request) const;
   void await_users(const std::shared_ptr<Admission>& admission) const;
   void decide(Admission& admission, const Table& table, bool outdated) const;
 
@@ -40,6 +43,8 @@ class AdminLogins {
   Table table_;  // Null until the first adopt(). `mutex_` guards it.
 };
 
+// Returns the login of a request in a form that may be kept, or sent to another node.
+HashedLogin hashed_login_of(const AdminRequest& request);
 Problem users_outdated();
 std::string_view to_string(Caller::Proof proof);
 // The next three functions never show a secret. Thread safety: any thread.

@@ -2,15 +2,13 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
-#include <string_view>
+
+#include "server/http/units.h"
 
 namespace cairn::server {
 
-// Returns milliseconds, or nothing if the text is malformed or too large. The units are ms, s, m, h, d, w and y, which
-// is 365 days.
-std::optional<uint64_t> parse_long_duration(std::string_view text);
+// The inverse of parse_long_duration().
 std::string long_duration_text(uint64_t ms);  // Uses the largest unit that is exact, up to days.
 
 }  // namespace cairn::server

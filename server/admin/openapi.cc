@@ -7,7 +7,9 @@
 #include <sstream>
 
 #include "base/version.h"
+#include "server/http/arguments.h"
 #include "server/http/json_schema.h"
+#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {
@@ -16,7 +18,10 @@ using nlohmann::json;
 
 json schema_of_parameter(const Parameter& parameter) {
   switch (parameter.kind) {
-    case ParameterKind::kNumber: return {{"type", "integer"}, {"minimum", parameter.low}, {"maximum", parameter.high}};
+    case ParameterKind::kNumber:
+      return {{"type", has_unit(parameter.name) ? json{"integer", "string"} : json("integer")},
+              {"minimum", parameter.low},
+              {"maximum", parameter.high}};
     case ParameterKind::kChoice: {
       json choices = json::array();
       std::stringstream text{std::string(parameter.choices)};
@@ -33,7 +38,7 @@ json schema_of_parameter(const Parameter& parameter) {
 json parameters_of(const Route& route) {
   json list = json::array();
   for (const Parameter& parameter : route.parameters) {
-    const bool in_path = route.path.find(fmt::format("{{{}}}", parameter.name)) != std::string_view::npos;
+    const bool in_path = is_in_path(route, parameter.name);
     json example = std::string(parameter.example);
     if (parameter.kind == ParameterKind::kNumber) example = std::stoull(std::string(parameter.example));
     list.push_back({{"name", parameter.name},
@@ -44,6 +49,45 @@ json parameters_of(const Route& route) {
                     {"example", std::move(example)}});
   }
   return list;
+}
+
+// The router converts sizes and lengths of time before it checks a body, so the description has to allow them.
+void allow_units(json& schema) {
+  if (!schema.contains("properties")) return;
+  for (const auto& [name, member] : schema["properties"].items()) {
+    allow_units(member);
+    if (!takes_unit(name, member)) continue;
+    if (!member["type"].is_array()) member["type"] = json::array({member["type"]});
+    member["type"].push_back("string");
+  }
+}
+
+// The members by which a body may carry the parameters of the query.
+json parameters_as_members(const Route& route) {
+  json members = json::object();
+  for (const Parameter& parameter : route.parameters) {
+    if (is_in_path(route, parameter.name)) continue;
+    json& member = members[std::string(parameter.name)] = schema_of_parameter(parameter);
+    if (parameter.kind == ParameterKind::kChoice && parameter.choices.contains("true"))
+      member = {{"anyOf", json::array({member, {{"type", "boolean"}}})}};
+    if (parameter.kind == ParameterKind::kText) member["type"] = {"string", "integer", "array"};
+    member["description"] = parameter.help;
+  }
+  return members;
+}
+
+// Returns null for a route without a body. A GET takes one too, but OpenAPI advises against describing that.
+json request_body_of(const Route& route, json& components) {
+  const bool has_parameters = takes_parameters_in_body(route) && route.method != "GET";
+  if (route.body.empty() && !has_parameters) return nullptr;
+  json schema = route.body.empty() ? json{{"type", "object"}, {"additionalProperties", false}} : schema_of(route.body);
+  json& described = schema.contains("$ref") ? components.at(std::string(route.body)) : schema;
+  allow_units(described);
+  if (has_parameters) {
+    const json members = parameters_as_members(route);
+    for (const auto& [name, member] : members.items()) described["properties"].emplace(name, member);
+  }
+  return {{"required", !route.body.empty()}, {"content", {{std::string(route.body_type), {{"schema", schema}}}}}};
 }
 
 void add_answer(json& responses, unsigned status, std::string_view type, const json& schema, std::string_view help) {
@@ -66,7 +110,7 @@ json responses_of(const Route& route) {
   problem(403, "The role or the rules of the user do not allow it, or the Origin of the request is another site's.");
   problem(406, "Accept takes none of the media types of this operation.");
   problem(421, "The Host of the request is not a name of this node.");
-  if (!route.body.empty()) {
+  if (!route.body.empty() || takes_parameters_in_body(route)) {
     problem(413, "The body is above the limit.");
     problem(415, fmt::format("The body is not {}.", route.body_type));
   }
@@ -84,17 +128,14 @@ json security_schemes() {
 }  // namespace
 
 json openapi(const RouteTable& routes) {
-  json paths = json::object();
+  json paths = json::object(), components = schemas();
   for (const Route& route : routes) {
     json operation = {{"operationId", route.id},
                       {"summary", route.summary},
                       {"x-role", to_string(route.access.least)},
                       {"parameters", parameters_of(route)},
                       {"responses", responses_of(route)}};
-    if (!route.body.empty()) {
-      operation["requestBody"] = {{"required", true},
-                                  {"content", {{std::string(route.body_type), {{"schema", schema_of(route.body)}}}}}};
-    }
+    if (json body = request_body_of(route, components); !body.is_null()) operation["requestBody"] = std::move(body);
     if (route.access.least == Access::kOpen) operation["security"] = json::array({json::object()});
     std::string method(route.method);
     std::transform(method.begin(), method.end(), method.begin(), [](unsigned char c) { return std::tolower(c); });
@@ -106,7 +147,11 @@ json openapi(const RouteTable& routes) {
             {"version", kVersion},
             {"description",
              "Served by every node on `admin.listen`. Lists and objects tell about the whole cluster unless they say "
-             "otherwise. Errors are application/problem+json. `x-role` is the least role that may ask."},
+             "otherwise. Errors are application/problem+json. `x-role` is the least role that may ask. Parameters of "
+             "the query may be members of a JSON body instead, required ones too. An integer whose name ends in "
+             "`bytes`, `_ms`, `_s` or `seconds` may be a text such as `100MiB` or `30s`. With the header `Cairn-Node` "
+             "or the query parameter `on`, set to the number or name of a node, that node answers any operation; 501, "
+             "502, 503 and 504 then say that forwarding has failed. With `all` the answer is a `NodeAnswers`."},
             {"license", {{"name", "see the repository"}, {"url", "about:blank"}}}}},
           {"servers", json::array({{{"url", "/"}}})},
           {"security", json::array({{{"token", json::array()}},
@@ -114,7 +159,7 @@ json openapi(const RouteTable& routes) {
                                     {{"certificate", json::array()}},
                                     json::object()})},
           {"paths", std::move(paths)},
-          {"components", {{"schemas", schemas()}, {"securitySchemes", security_schemes()}}}};
+          {"components", {{"schemas", std::move(components)}, {"securitySchemes", security_schemes()}}}};
 }
 
 }  // namespace cairn::server

@@ -11,10 +11,13 @@ namespace cairn::server {
 namespace {
 
 constexpr std::pair<unsigned, std::string_view> kTitles[] = {
-    {400, "Bad request"},         {401, "Unauthorized"},      {403, "Forbidden"},       {404, "Not found"},
-    {405, "Method not allowed"},  {406, "Not acceptable"},    {408, "Request timeout"}, {409, "Conflict"},
-    {412, "Precondition failed"}, {413, "Content too large"}, {414, "URI too long"},    {415, "Unsupported media type"},
-    {421, "Misdirected request"}, {431, "Header too large"},  {500, "Internal error"},  {503, "Service unavailable"},
+    {400, "Bad request"},         {401, "Unauthorized"},       {403, "Forbidden"},
+    {404, "Not found"},           {405, "Method not allowed"}, {406, "Not acceptable"},
+    {408, "Request timeout"},     {409, "Conflict"},           {412, "Precondition failed"},
+    {413, "Content too large"},   {414, "URI too long"},       {415, "Unsupported media type"},
+    {421, "Misdirected request"}, {431, "Header too large"},   {500, "Internal error"},
+    {501, "Not implemented"},     {502, "Bad gateway"},        {503, "Service unavailable"},
+    {504, "Gateway timeout"},
 };
 
 }  // namespace
@@ -40,9 +43,20 @@ AdminReply Problem::reply() const {
       {"type", "urn:cairn:problem:" + slug}, {"title", title}, {"status", status}, {"detail", detail}};
   if (!hint.empty()) out["hint"] = hint;
   if (!field.empty()) out["field"] = field;
+  if (line != 0) out.update({{"line", line}, {"column", column}});
   // What a client sent may be quoted in `detail`, and need not be UTF-8.
   return {status, "application/problem+json",
           out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
+Duration handle_limit_of(const AdminRequest& request) {
+  const bool waits = request.target.contains("wait=") || request.body.contains("\"wait\"");
+  return waits && request.target.starts_with("/v1/jobs/") ? kJobWaitLimit : kHandleLimit;
+}
+
+bool is_probe(std::string_view target) {
+  const std::string_view path = target.substr(0, target.find('?'));
+  return path == "/livez" || path == "/readyz";
 }
 
 bool percent_decode(std::string_view text, bool plus_is_blank, std::string& out) {

@@ -4,10 +4,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "base/types.h"
 
 namespace cairn::server {
 namespace acl {
@@ -27,6 +30,16 @@ struct Caller {
   bool users_outdated = false;                 // the node may have missed a change of the users
 };
 
+// A login without its secret, which stands in for the header Authorization in a forwarded request and in a session of
+// the console. It is judged anew for each request, so it ends when the password, the token or the user does.
+struct HashedLogin {
+  enum class Kind : uint8_t { kNone, kPassword, kToken };
+  Kind kind = Kind::kNone;
+  std::string user = {};  // of a password
+  std::string hash = {};  // of the secret, as acl::hash_of_secret() makes it
+  bool of_session = false;
+};
+
 struct AdminRequest {
   std::string method;                                        // GET, POST ...
   std::string target;                                        // path and query, as sent
@@ -36,7 +49,8 @@ struct AdminRequest {
   std::string certificate_name = {};  // the common name of the verified certificate that came with it; empty: none
   std::string peer_host = {};
   bool from_loopback = false;
-  Caller caller = {};  // AdminApi sets it
+  std::optional<HashedLogin> login = {};  // If this is set, the header Authorization does not count.
+  Caller caller = {};                     // AdminApi sets it
 
   const std::string* header(std::string_view name) const {  // `name` in lower case; null: absent
     for (const auto& [known, value] : headers) {
@@ -57,12 +71,19 @@ using AdminDone = std::function<void(AdminReply)>;
 // An error as application/problem+json (RFC 9457).
 struct Problem {
   unsigned status = 500;
-  std::string detail;      // what is wrong with this request
-  std::string hint = {};   // what to do about it; empty: left out
-  std::string field = {};  // parameter or member of the body that is wrong; empty: left out
+  std::string detail;           // what is wrong with this request
+  std::string hint = {};        // what to do about it; empty: left out
+  std::string field = {};       // parameter or member of the body that is wrong; empty: left out
+  size_t line = 0, column = 0;  // where a body stops being JSON, from 1; 0: left out
   AdminReply reply() const;
 };
 std::string_view status_title(unsigned status);
+
+// How long a handler may take before the client gets a 503. A request that waits for the end of a job has longer.
+inline constexpr Duration kHandleLimit = 10 * kSecond, kJobWaitLimit = 70 * kSecond;
+Duration handle_limit_of(const AdminRequest& request);
+// Whether the target is /livez or /readyz, which are served without TLS even where that is required.
+bool is_probe(std::string_view target);
 
 // application/x-www-form-urlencoded or a part of a path. False: malformed escapes.
 bool percent_decode(std::string_view text, bool plus_is_blank, std::string& out);

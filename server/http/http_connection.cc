@@ -20,7 +20,6 @@ namespace {
 constexpr auto kRequestLimit = std::chrono::seconds(5);
 constexpr auto kIdleLimit = std::chrono::seconds(60);
 constexpr auto kReplyLimit = std::chrono::seconds(30);
-constexpr Duration kHandleLimit = 10 * kSecond;
 unsigned status_of(beast::error_code error) {
   if (error == http::error::header_limit) return 431;
   if (error == http::error::body_limit) return 413;
@@ -116,8 +115,7 @@ void HttpConnection::start_tls() {
 bool HttpConnection::lacks_tls(const AdminRequest& request) const {
   if (request.tls || server_->tls == nullptr || server_->tls->settings().admin_mode != config::AdminTls::kRequire)
     return false;
-  const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
-  return path != "/livez" && path != "/readyz";
+  return !is_probe(request.target);
 }
 
 void HttpConnection::read() {
@@ -212,13 +210,14 @@ void HttpConnection::run() {
   };
   const std::shared_ptr<HttpConnection> self(this, std::move(release));
   handling_ = true;
-  limit_ = server_->loop.run_after(kHandleLimit, [self = shared_from_this(), serial = serial_] {
+  const Duration limit = handle_limit_of(admin);
+  limit_ = server_->loop.run_after(limit, [self = shared_from_this(), serial = serial_, limit] {
     if (self->serial_ != serial || !self->handling_) return;
     self->limit_ = 0;
     self->handling_ = false;
     self->server_->metrics.timeouts.add_owned();
     self->write(Problem{.status = 503,
-                        .detail = "the node did not answer within 10 s",
+                        .detail = "the node did not answer within " + std::to_string(limit / kSecond) + " s",
                         .hint = "/livez and /v1/node/profile do not need the node's range loop."}
                     .reply());
   });

@@ -26,6 +26,7 @@ class HttpGuard {
   // nullopt: go on. `open`: the path needs no token.
   std::optional<Problem> refuse(const AdminRequest& request, bool open) const;
   bool has_token() const { return !options_.token.empty(); }
+  const std::string& token() const { return options_.token; }
   bool carries_token(const AdminRequest& request) const;
   GuardMetrics& metrics() const { return metrics_; }
 

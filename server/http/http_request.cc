@@ -9,7 +9,8 @@ namespace cairn::server {
 namespace {
 
 // Several of these would mean different things to different readers of the request.
-constexpr std::string_view kSingle[] = {"host", "origin", "authorization", "content-type", "content-length"};
+constexpr std::string_view kSingle[] = {"host",         "origin",         "authorization",
+                                        "content-type", "content-length", "cairn-node"};
 }  // namespace
 
 bool is_printable(std::string_view text) {

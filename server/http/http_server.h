@@ -22,10 +22,10 @@ struct HttpMetrics {
 // Thread safety: on `loop`'s thread; metrics from any.
 //
 // Limits: header 16 KiB, body 1 MiB, 5 s for a request from its first byte (or from accepting), 60 s for a connection
-// that is kept alive, 10 s for the handler, 30 s for sending the reply, 64 connections. When all are taken, a new one
-// replaces the one that this server has been waiting for longest: for its request or for it to take its reply. So
-// neither silent nor slow connections lock others out. If every one is inside the handler, the new one waits for the
-// first that comes out of it.
+// that is kept alive, handle_limit_of() for the handler, 30 s for sending the reply, 64 connections. When all are
+// taken, a new one replaces the one that this server has been waiting for longest: for its request or for it to take
+// its reply. So neither silent nor slow connections lock others out. If every one is inside the handler, the new one
+// waits for the first that comes out of it.
 class HttpServer {
  public:
   // `handle` gets a request and must call `done` once, on any thread.

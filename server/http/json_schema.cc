@@ -1,6 +1,9 @@
 #include "server/http/json_schema.h"
 
+#include <algorithm>
+
 #include "server/http/embedded.h"
+#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {
@@ -103,10 +106,35 @@ json schema_of(std::string_view name_or_text) {
   return {{"$ref", std::string(kReference) + std::string(name_or_text)}};
 }
 
-std::optional<SchemaError> check_schema(const json& schema, const json& value, const std::string& path) {
-  if (const auto reference = schema.find("$ref"); reference != schema.end()) {
-    return check_schema(schemas().at(reference->get<std::string>().substr(kReference.size())), value, path);
+const json& dereferenced(const json& schema) {
+  const auto reference = schema.find("$ref");
+  return reference == schema.end() ? schema : schemas().at(reference->get<std::string>().substr(kReference.size()));
+}
+
+bool takes_unit(std::string_view name, const json& schema) {
+  const json type = schema.value("type", json());
+  const auto allows = [&](const char* one) { return std::find(type.begin(), type.end(), one) != type.end(); };
+  return has_unit(name) && allows("integer") && !allows("string");
+}
+
+std::optional<SchemaError> convert_units(const json& schema, json& value, const std::string& path) {
+  const json& object = dereferenced(schema);
+  if (!value.is_object() || !object.contains("properties")) return std::nullopt;
+  for (const auto& [name, of_member] : object["properties"].items()) {
+    const auto member = value.find(name);
+    if (member == value.end()) continue;
+    if (member->is_string() && takes_unit(name, of_member)) {
+      const Result<uint64_t> number = number_in_unit_of(name, member->get_ref<const std::string&>());
+      if (!number) return SchemaError{below(path, name), number.error().message};
+      *member = *number;
+    }
+    if (auto error = convert_units(of_member, *member, below(path, name))) return error;
   }
+  return std::nullopt;
+}
+
+std::optional<SchemaError> check_schema(const json& schema, const json& value, const std::string& path) {
+  if (schema.contains("$ref")) return check_schema(dereferenced(schema), value, path);
   for (const char* several : {"oneOf", "anyOf"}) {
     const auto alternatives = schema.find(several);
     if (alternatives == schema.end()) continue;

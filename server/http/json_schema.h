@@ -18,6 +18,13 @@ struct SchemaError {
 const nlohmann::json& schemas();
 // A name of admin/schemas as {"$ref": ...}, JSON text as it is.
 nlohmann::json schema_of(std::string_view name_or_text);
+// Returns the schema that a $ref names, or `schema` itself.
+const nlohmann::json& dereferenced(const nlohmann::json& schema);
+// Whether this member of an object is an integer that may also be written with a unit (units.h).
+bool takes_unit(std::string_view name, const nlohmann::json& schema);
+// Replaces the sizes and lengths of time in such members by their numbers, in nested objects too.
+std::optional<SchemaError> convert_units(const nlohmann::json& schema, nlohmann::json& value,
+                                         const std::string& path = "");
 // nullopt: `value` fits.
 std::optional<SchemaError> check_schema(const nlohmann::json& schema, const nlohmann::json& value,
                                         const std::string& path = "");

@@ -1,7 +1,10 @@
 // From request to operation: method, path, parameters, body and Accept are checked against the route table.
 #pragma once
 
+#include <expected>
+
 #include "base/executor.h"
+#include "base/types.h"
 #include "server/http/route.h"
 
 namespace cairn::server {
@@ -12,7 +15,10 @@ std::optional<size_t> preferred_type(const std::string* accept, const std::vecto
 // Thread safety: any thread, after construction. `range_loop` outlives it.
 class Router {
  public:
-  Router(RouteTable routes, Executor& range_loop) : routes_(std::move(routes)), range_loop_(range_loop) {}
+  // Finds the node that the parameter `field` names. It runs on the range loop, and routes with kNode need it.
+  using NodeNames = std::function<std::expected<NodeId, Problem>(std::string_view name, std::string_view field)>;
+
+  Router(RouteTable routes, Executor& range_loop, NodeNames node_names = {});
   const RouteTable& routes() const { return routes_; }
 
   // The path is served without a token. Paths that do not exist are not: who has no token learns nothing.
@@ -23,10 +29,11 @@ class Router {
 
  private:
   std::vector<const Route*> at(std::string_view path) const;
-  std::optional<Problem> fill(const Route& route, std::string_view path, std::string_view query, RouteCall& call) const;
+  std::optional<Problem> resolve_node_names(const Route& route, RouteCall& call) const;
 
   RouteTable routes_;
   Executor& range_loop_;
+  NodeNames node_names_;
 };
 
 }  // namespace cairn::server

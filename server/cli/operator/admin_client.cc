@@ -1,6 +1,7 @@
 #include "server/cli/operator/admin_client.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -9,6 +10,7 @@
 #include <filesystem>
 #include <system_error>
 
+#include "base/text.h"
 #include "config/node_config.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cluster/wire/address.h"
@@ -112,6 +114,7 @@ Error refusal_by(const AdminClient& client, const HttpAnswer& answer) {
     case 403: return {ErrorCode::kInvalidArgument, why};
     case 404: return {ErrorCode::kNotFound, why};
     case 503: return {ErrorCode::kUnavailable, client.address + ": " + why};
+    case 504: return {ErrorCode::kOutcomeUnknown, why};
     default: return {ErrorCode::kUnsupported, why};
   }
 }
@@ -122,23 +125,21 @@ Result<json> json_of(const AdminClient& client, const HttpAnswer& answer) {
   return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
 }
 
-std::string next_page(const std::string& head) {
-  constexpr std::string_view kLink = "\r\nLink: <";
-  const size_t at = head.find(kLink);
-  if (at == std::string::npos) return {};
-  return head.substr(at + kLink.size(), head.find('>', at) - at - kLink.size());
+// send() adds the parameter `on` by itself. The node that has forwarded the request has put it last.
+std::string next_page(const HttpAnswer& answer, uint64_t node) {
+  const std::string link = answer.field("link");
+  if (!link.starts_with('<')) return {};
+  std::string path = link.substr(1, link.find('>') - 1);
+  if (const std::string aim = fmt::format("&on={}", node); path.ends_with(aim)) path.resize(path.size() - aim.size());
+  return path;
 }
 
-// An admin address on loopback leads to another node from every machine.
-Result<AdminClient> greeted(const AdminClient& client, uint64_t id, const json& cluster_id) {
-  AdminClient brief = client;
-  brief.timeout_s = kGreetingTimeout;
-  const Result<json> there = brief.get("/v1/cluster");
-  if (!there) return Error{there.error().code, fmt::format("node {} at {}", id, there.error().message)};
-  if (there->at("id") == cluster_id && there->at("node") == id) return client;
-  return Error{ErrorCode::kUnsupported,
-               fmt::format("another node than node {} answers at {}: its admin.advertise does not lead there from here",
-                           id, client.address)};
+// In both cases the request has run nowhere. A node of an older release does not know the parameter `on`. It would
+// ignore the header Cairn-Node and run the request itself, which is why the command line does not use the header.
+bool is_not_forwarded(const HttpAnswer& answer) {
+  if (answer.status != 400) return answer.status == 501;
+  const json problem = json::parse(answer.body, nullptr, false);
+  return problem.is_object() && problem.value("field", json()) == "on";
 }
 
 }  // namespace
@@ -252,6 +253,20 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   return client;
 }
 
+// An admin address on loopback leads to another node from every machine.
+Result<AdminClient> AdminClient::dialled() const {
+  if (node == 0) return *this;
+  CAIRN_TRY(const json here, through(0, {}).get("/v1/cluster"));
+  AdminClient brief = at(node_address);
+  brief.timeout_s = kGreetingTimeout;
+  const Result<json> there = brief.get("/v1/cluster");
+  if (!there) return Error{there.error().code, fmt::format("node {} at {}", node, there.error().message)};
+  if (there->at("id") == here.at("id") && there->at("node") == node) return at(node_address);
+  return Error{ErrorCode::kUnsupported,
+               fmt::format("another node than node {} answers at {}: its admin.advertise does not lead there from here",
+                           node, node_address)};
+}
+
 Result<HttpAnswer> AdminClient::send(const std::string& method, const std::string& path, const std::string& body,
                                      std::string_view body_type) const {
   const auto breaks_line = [](char c) { return static_cast<unsigned char>(c) <= ' ' || c == '\x7f'; };
@@ -259,9 +274,16 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
     return Error{ErrorCode::kInvalidArgument, "a path begins with /, and has no blanks and no control characters"};
   if (!login.empty() && !tls.context && !config::is_loopback(address))
     return Error{ErrorCode::kInvalidArgument, address + ": a password is sent only over TLS or loopback; use https://"};
-  const HttpCall call{address, method, path, token, body, timeout_s, tls, body_type, login};
+  const std::string target = node == 0 ? path : fmt::format("{}{}on={}", path, path.contains('?') ? '&' : '?', node);
+  const HttpCall call{address, method, target, token, body, timeout_s, tls, body_type, login};
   HttpAnswer answer = http_call(call);
   if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
+  if (node != 0 && is_not_forwarded(answer)) {
+    const Result<AdminClient> direct = dialled();
+    if (direct) return direct->send(method, path, body, body_type);
+    if (answer.status != 501) return direct.error();
+    return Error{direct.error().code, problem_text(answer.body) + " " + direct.error().message};
+  }
   if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);
   return answer;
 }
@@ -285,29 +307,46 @@ Result<json> AdminClient::get_pages(std::string path) const {
     CAIRN_TRY(json page, json_of(*this, answer));
     if (!page.is_array()) page = json::array({std::move(page)});
     for (json& item : page) all.push_back(std::move(item));
-    path = next_page(answer.head);
+    path = next_page(answer, node);
   }
   return all;
 }
 
 Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only) {
-  CAIRN_TRY(const json cluster, asked.get("/v1/cluster"));
   CAIRN_TRY(const json nodes, asked.get("/v1/nodes"));
   std::vector<ClusterMember> members;
   for (const json& node : nodes) {
     const auto id = node.at("id").get<uint64_t>();
     if (only != 0 ? id != only : node.value("membership", "up") == "lost") continue;
-    if (node.at("self").get<bool>()) {
-      members.push_back({id, asked});
-    } else if (only == 0 && node.at("state") != "reachable") {
-      members.push_back({id, Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", id)}});
+    const json name = node.value("name", json());
+    ClusterMember& member = members.emplace_back(id, asked, name.is_string() ? name.get<std::string>() : "");
+    if (node.at("self").get<bool>()) continue;
+    if (only == 0 && node.at("state") != "reachable") {
+      member.client = Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", id)};
     } else {
-      members.push_back({id, greeted(asked.at(node.at("admin_addr").get<std::string>()), id, cluster.at("id"))});
+      member.client = asked.through(id, node.at("admin_addr").get<std::string>());
     }
   }
   if (!members.empty()) return members;
   return Error{ErrorCode::kNotFound, only == 0 ? asked.address + ": it has not joined a cluster yet"
                                                : fmt::format("no node {}. `cairnd node list` lists them.", only)};
+}
+
+Result<uint64_t> node_number(const AdminClient& asked, std::string_view number_or_name) {
+  if (uint64_t number = 0; parse_whole_text(number_or_name, number)) return number;
+  CAIRN_TRY(const json nodes, asked.get("/v1/nodes"));
+  uint64_t found = 0;
+  std::vector<std::string> candidates;
+  for (const json& node : nodes) {
+    if (number_or_name.empty() || node.value("name", json()) != json(number_or_name)) continue;
+    found = node.at("id").get<uint64_t>();
+    candidates.push_back(fmt::format("node {} at {}", found, node.at("peer_addr").get<std::string>()));
+  }
+  if (candidates.size() == 1) return found;
+  if (candidates.empty())
+    return Error{ErrorCode::kNotFound, fmt::format("no node {}. `cairnd node list` lists them.", number_or_name)};
+  return Error{ErrorCode::kInvalidArgument, fmt::format("several nodes are called {}: {}. Name the node by its number",
+                                                        number_or_name, fmt::join(candidates, ", "))};
 }
 
 }  // namespace cairn::server

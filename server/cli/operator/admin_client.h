@@ -20,7 +20,9 @@ struct AdminClient {
   std::string unreadable = {};  // The service's environment file, if this user may not read it.
   int timeout_s = 15;           // This is longer than the 10 s after which a node gives up.
   HttpTls tls = {};
-  std::string login = {};  // USER:PASSWORD, which is sent in place of the token.
+  std::string login = {};         // USER:PASSWORD, which is sent in place of the token.
+  uint64_t node = 0;              // If this is not 0, the node at `address` forwards the requests to that member.
+  std::string node_address = {};  // The admin address of that member, for requests that cannot be forwarded.
 
   // Returns a client for the node at `address`. If that is empty, the address comes from --config, CAIRN_ADDRESS,
   // /etc/cairn/cairn.yaml or the default, in this order.
@@ -28,6 +30,12 @@ struct AdminClient {
   AdminClient at(std::string other) const {
     return {std::move(other), token, unreadable, timeout_s, {tls.context}, login};
   }
+  // Returns a client that reaches another member through this one's address.
+  AdminClient through(uint64_t member, std::string admin_address) const {
+    return {address, token, unreadable, timeout_s, tls, login, member, std::move(admin_address)};
+  }
+  // Returns a client that dials the member itself, after it has checked that this member answers there.
+  Result<AdminClient> dialled() const;
 
   Result<HttpAnswer> send(const std::string& method, const std::string& path, const std::string& body = {},
                           std::string_view body_type = "application/json") const;
@@ -39,10 +47,13 @@ struct AdminClient {
 
 struct ClusterMember {
   uint64_t id = 0;
-  Result<AdminClient> client;  // An error if the member does not answer at its admin address, or another node does.
+  Result<AdminClient> client;  // An error if the member is known to be down.
+  std::string name = {};       // Empty if the member has none.
 };
 // Returns the members that may still run, or only the member with the id `only`.
 Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only = 0);
+// Returns the id of the member that has this number or name. A number is not checked.
+Result<uint64_t> node_number(const AdminClient& asked, std::string_view number_or_name);
 
 // "-" is standard input. The text may be as long as the body of a request.
 Result<std::string> text_of_file(const std::string& path);

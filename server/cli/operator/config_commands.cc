@@ -116,7 +116,7 @@ void add_live_config_commands(CliTable& table) {
                                    {{"name", "KEY", "default: all"}, kNodesOption}, get_live_keys));
   table.push_back(operator_command("config set", "change keys on all running nodes",
                                    {{"setting", "KEY=VALUE", "such as log.level=debug", true, true},
-                                    {"--node", "NODE|all", "only on that node; default: all"},
+                                    {"--node", "NODE|all", "only on that node, by number or name; default: all"},
                                     kDryRunOption,
                                     kYesOption},
                                    set_live_keys));

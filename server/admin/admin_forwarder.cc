@@ -1,0 +1,247 @@
+#include "server/admin/admin_forwarder.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "config/node_config.h"
+#include "server/admin/admin_api.h"
+#include "server/admin/node_names.h"
+#include "server/net/peer_transport.h"
+#include "server/node/node_admin.h"
+#include "server/tls/node_tls.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr std::string_view kAskDirectly = "Ask that node at its own admin address.";
+
+// Whether the request or its reply has a password, a token or a secret of the configuration in its body.
+bool has_secret_in_body(const Route* route, const AdminRequest& request) {
+  if (route == nullptr || route->method == "GET") return false;
+  if (route->id == "createToken" || route->id == "beginSession" || route->id == "importUsers") return true;
+  const json body = route->body_type == kJson ? json::parse(request.body, nullptr, false) : json();
+  if (!body.is_object()) return false;
+  for (const auto& member : body.items()) {
+    const config::KeySpec* key = config::find_key(member.key());
+    if (member.key() == "password" || (key != nullptr && key->kind == config::KeyKind::kSecret)) return true;
+  }
+  return false;
+}
+
+AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool to_stranger) {
+  if (answer) {
+    if (auto reply = decode_forwarded_reply(*answer)) return std::move(*reply);
+    return Problem{.status = 502, .detail = fmt::format("the answer of node {} is malformed", node.value)}.reply();
+  }
+  const std::string cause = to_stranger ? "" : fmt::format(" ({})", answer.error().message);
+  if (answer.error().code == ErrorCode::kUnsupported) {
+    return Problem{
+        .status = 501,
+        .detail = fmt::format("node {} takes no forwarded requests; it may run an older release{}", node.value, cause),
+        .hint = std::string(kAskDirectly)}
+        .reply();
+  }
+  if (answer.error().code == ErrorCode::kOutcomeUnknown) {
+    return Problem{.status = 504,
+                   .detail = fmt::format("node {} has not answered{}", node.value, cause),
+                   .hint = "The request may have been carried out."}
+        .reply();
+  }
+  return Problem{.status = 503, .detail = fmt::format("node {} does not answer{}", node.value, cause)}.reply();
+}
+
+// A client that has used the parameter `on` must reach the same node when it follows a link of the reply.
+void aim_links_at(NodeId node, AdminReply& reply) {
+  for (auto& [name, value] : reply.headers) {
+    if (name != "Link" && name != "Location") continue;
+    const size_t end = std::min(value.find('>'), value.size());
+    value.insert(end, fmt::format("{}on={}", value.find('?') < end ? '&' : '?', node.value));
+  }
+}
+
+struct NodeAnswer {
+  NodeId node;
+  std::string name;
+  AdminReply reply = {};
+};
+
+AdminReply reply_of_all(const std::vector<NodeAnswer>& answers) {
+  json list = json::array();
+  for (const NodeAnswer& answer : answers) {
+    const AdminReply& reply = answer.reply;
+    json body = reply.type.contains("json") ? json::parse(reply.body, nullptr, false) : json(reply.body);
+    if (body.is_discarded() || reply.body.empty()) body = nullptr;
+    list.push_back(
+        {{"node", answer.node.value}, {"name", answer.name}, {"status", reply.status}, {"body", std::move(body)}});
+  }
+  return json_reply(list);
+}
+
+AdminReply node_is_down(NodeId node) {
+  return Problem{.status = 503, .detail = fmt::format("node {} does not answer", node.value)}.reply();
+}
+
+AdminReply answer_too_large() {
+  return Problem{.status = 502,
+                 .detail = "the request was carried out, but its answer is too large to be forwarded",
+                 .hint = std::string(kAskDirectly)}
+      .reply();
+}
+
+}  // namespace
+
+AdminForwarder::AdminForwarder(const AdminSources& sources, const AdminLogins& logins, Serve serve)
+    : sources_(sources), logins_(logins), serve_(std::move(serve)) {
+  if (sources_.data_net == nullptr) return;
+  sources_.data_net->serve_admin_calls(
+      [this](std::string_view bytes, Transport::CallDone done) { take_call(bytes, std::move(done)); });
+}
+
+void AdminForwarder::forward(Errand errand, AdminDone done) {
+  sources_.range_executor->post(
+      [this, errand = std::make_shared<const Errand>(std::move(errand)), done = std::move(done)] {
+        errand->destination.is_all() ? ask_all(errand, done) : ask_one(errand, done);
+      });
+}
+
+void AdminForwarder::forward_to(NodeId node, AdminRequest request, AdminDone done) {
+  const auto errand =
+      std::make_shared<const Errand>(std::move(request), nullptr, AdminDestination{std::to_string(node.value)});
+  sources_.range_executor->post([this, node, errand, done = std::move(done)] {
+    const auto is_down = [&](const PeerView& peer) { return peer.record.id == node && !peer.reachable; };
+    if (node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
+      return done(node_is_down(node));
+    ask_one(errand, done);
+  });
+}
+
+void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done) {
+  const Directory& directory = sources_.node->directory();
+  auto node = node_named(directory, errand->destination.node, errand->destination.field());
+  if (!node) {
+    if (errand->is_stranger()) node.error().detail = "no single node has that number or name";
+    return done(node.error().reply());
+  }
+  ask(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
+    if (errand->destination.in_query) aim_links_at(id, reply);
+    reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
+    done(std::move(reply));
+  });
+}
+
+void AdminForwarder::ask_all(const ErrandPointer& errand, const AdminDone& done) {
+  struct Gathering {
+    std::vector<NodeAnswer> answers;
+    size_t missing = 0, bytes = 0;
+  };
+  std::vector<PeerView> members = sources_.node->peers();
+  std::erase_if(members, [](const PeerView& peer) { return peer.record.membership >= Membership::kLost; });
+  if (members.empty()) return done(Problem{.status = 503, .detail = "this node has not joined a cluster yet"}.reply());
+  const auto all = std::make_shared<Gathering>();
+  all->missing = members.size();
+  for (const PeerView& peer : members)
+    all->answers.push_back({peer.record.id, errand->is_stranger() ? "" : peer.record.name});
+  for (size_t i = 0; i < members.size(); ++i) {
+    // The answers are gathered on the admin thread, so that the range loop never parses them.
+    const AdminDone gather = [admin = sources_.admin_executor, all, i, done](AdminReply reply) {
+      admin->post([all, i, done, reply = std::move(reply)]() mutable {
+        if (all->bytes + reply.body.size() > kAllAnswersBytesMax) reply = answer_too_large();
+        all->bytes += reply.body.size();
+        all->answers[i].reply = std::move(reply);
+        if (--all->missing == 0) done(reply_of_all(all->answers));
+      });
+    };
+    // A node that is known to be down must not delay the answers of the others.
+    const NodeId id = members[i].record.id;
+    if (members[i].reachable || id == sources_.node->identity().node) {
+      ask(members[i].record, errand, gather);
+    } else {
+      gather(node_is_down(id));
+    }
+  }
+}
+
+// A caller who has used TLS expects that nobody on the network reads the secret.
+bool AdminForwarder::would_expose_secret(const NodeRecord& node, const Errand& errand) const {
+  return errand.request.tls && sources_.tls->dialling_context() == nullptr &&
+         !config::is_loopback(node.addresses.peer) && has_secret_in_body(errand.route, errand.request);
+}
+
+void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
+  const Identity& self = sources_.node->identity();
+  if (node.id == self.node)
+    return sources_.admin_executor->post([this, errand, done] { serve_(errand->request, done); });
+  const Duration limit = handle_limit_of(errand->request);
+  const size_t waits = limit > kHandleLimit ? 1 : 0;
+  if (sources_.data_net == nullptr || sent_ >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
+    return done(Problem{.status = 503, .detail = "this node is forwarding too many requests"}.reply());
+  if (would_expose_secret(node, *errand)) {
+    return done(Problem{
+        .status = 501,
+        .detail = fmt::format("a secret that came with TLS is not sent on to node {} without TLS", node.id.value),
+        .hint = "Switch peer.tls on, or ask that node at its own admin address."}
+                    .reply());
+  }
+  ForwardedRequest forwarded{self.cluster, self.node, errand->request.caller.proof != Caller::Proof::kNone,
+                             errand->request};
+  forwarded.request.login = hashed_login_of(errand->request);
+  ++sent_;
+  sent_waits_ += waits;
+  sources_.data_net->call_admin(node.id, node.addresses.peer, forwarded.encode(), limit - kAnswerMargin,
+                                [this, id = node.id, waits, errand, done](const Result<std::string>& answer) {
+                                  --sent_;
+                                  sent_waits_ -= waits;
+                                  done(reply_after_call(id, answer, errand->is_stranger()));
+                                });
+}
+
+// These stand in for the checks that this node's own admin port would have made before it looked at the login.
+std::optional<Problem> AdminForwarder::refuse_call(const std::optional<ForwardedRequest>& forwarded) const {
+  if (!forwarded)
+    return Problem{.status = 501, .detail = "the node cannot read the request", .hint = std::string(kAskDirectly)};
+  if (forwarded->cluster != sources_.node->identity().cluster)
+    return Problem{.status = 503, .detail = "a node of another cluster answers at that node's address"};
+  if (served_.size() >= kServedMax)
+    return Problem{.status = 503, .detail = "that node is serving too many forwarded requests"};
+  const AdminRequest& request = forwarded->request;
+  if (!request.tls && sources_.tls->settings().admin_mode == config::AdminTls::kRequire && !is_probe(request.target)) {
+    return Problem{.status = 403,
+                   .detail = "that node takes requests only with TLS (admin.tls: require)",
+                   .hint = "Use https://, also when another node forwards the request."};
+  }
+  if (!logins_.needs_login() && config::is_loopback(sources_.config->admin_listen) && !request.from_loopback &&
+      !forwarded->logged_in) {
+    return Problem{.status = 403,
+                   .detail = "that node needs no login, so it serves only callers on loopback",
+                   .hint = "Give all nodes the same admin.token."};
+  }
+  return std::nullopt;
+}
+
+void AdminForwarder::take_call(std::string_view bytes, Transport::CallDone done) {
+  auto forwarded = ForwardedRequest::decode(bytes);
+  if (const auto refused = refuse_call(forwarded)) return done(encode_forwarded_reply(refused->reply()));
+  const uint64_t call = ++last_call_;
+  served_.emplace(call, std::move(done));
+  // A handler that never answers must not keep its place for ever.
+  const TimerId limit =
+      sources_.range_executor->run_after(handle_limit_of(forwarded->request), [this, call] { served_.erase(call); });
+  const AdminDone answer = [this, call, limit](const AdminReply& reply) {
+    std::string encoded = encode_forwarded_reply(reply);
+    if (encoded.size() >= frame_bytes_max(kCallChannel)) encoded = encode_forwarded_reply(answer_too_large());
+    sources_.range_executor->post([this, call, limit, encoded = std::move(encoded)]() mutable {
+      auto waiting = served_.extract(call);
+      if (!waiting) return;
+      sources_.range_executor->cancel(limit);
+      waiting.mapped()(std::move(encoded));
+    });
+  };
+  forwarded->request.peer_host += fmt::format(" via node {}", forwarded->from.value);
+  sources_.admin_executor->post(
+      [this, request = std::move(forwarded->request), answer]() mutable { serve_(std::move(request), answer); });
+}
+
+}  // namespace cairn::server

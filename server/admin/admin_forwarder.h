@@ -1,0 +1,59 @@
+// Sends requests of the admin API to other nodes over the peer port, and takes those that other nodes send.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "server/cluster/wire/transport.h"
+#include "server/http/forwarded_request.h"
+#include "server/http/route.h"
+
+namespace cairn::server {
+
+struct AdminSources;
+struct NodeRecord;
+class AdminLogins;
+
+// The node that executes a request judges its login and role itself, by its own admin.token and its own users.
+// Invariant: a forwarded request goes straight to `serve`, so it takes one hop and cannot loop.
+// Thread safety: forward() on any thread. Its state lives on the range loop, as the directory and the transport do.
+class AdminForwarder {
+ public:
+  // A forwarded request ends this much before the HTTP server's limit, so that the answer can name the silent node.
+  static constexpr Duration kAnswerMargin = 300 * kMillisecond;
+  // Requests under way. Those that wait for a job must leave connections of the HTTP server to the others.
+  static constexpr size_t kSentMax = 512, kSentWaitsMax = 16, kServedMax = 64;
+  static constexpr size_t kAllAnswersBytesMax = size_t{64} << 20;
+
+  // Authenticates a request and runs it on this node. It is called on the admin thread.
+  using Serve = std::function<void(AdminRequest, AdminDone)>;
+  AdminForwarder(const AdminSources& sources, const AdminLogins& logins, Serve serve);
+
+  struct Errand {
+    AdminRequest request;  // A caller without a role has asked for an open route, and learns no names or addresses.
+    const Route* route = nullptr;
+    AdminDestination destination;
+    bool is_stranger() const { return request.caller.role == Access::kOpen; }
+  };
+  void forward(Errand errand, AdminDone done);  // `done` is called once, on any thread.
+  // For a handler that needs the answer of another node. It fails at once if that node is known to be down.
+  void forward_to(NodeId node, AdminRequest request, AdminDone done);
+
+ private:
+  using ErrandPointer = std::shared_ptr<const Errand>;
+  void ask_one(const ErrandPointer& errand, const AdminDone& done);
+  void ask_all(const ErrandPointer& errand, const AdminDone& done);
+  void ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
+  bool would_expose_secret(const NodeRecord& node, const Errand& errand) const;
+  void take_call(std::string_view bytes, Transport::CallDone done);
+  std::optional<Problem> refuse_call(const std::optional<ForwardedRequest>& forwarded) const;
+
+  const AdminSources& sources_;
+  const AdminLogins& logins_;
+  const Serve serve_;
+  size_t sent_ = 0, sent_waits_ = 0;
+  uint64_t last_call_ = 0;
+  std::map<uint64_t, Transport::CallDone> served_;  // They hold sockets, which must stay on the range loop.
+};
+
+}  // namespace cairn::server
