@@ -1,6 +1,7 @@
 #include "server/backup/object_store.h"
 
 #include <poll.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 
@@ -16,18 +17,8 @@ class DirectoryObjects final : public ObjectStore {
  public:
   explicit DirectoryObjects(std::string root) : root_(std::move(root)) {}
 
-  // Other nodes may write the same name, so each has a draft of its own. One that is left behind is listed and swept.
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
-    const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
-    CAIRN_TRY(const std::string mark, random_bytes(8));
-    const std::string draft = join_path(root_, "drafts/" + to_hex(mark));
-    for (const std::string& dir : {folder, storage::parent_dir(draft)}) CAIRN_TRY_VOID(fs_->create_dirs(dir));
-    Result<void> done = write(draft, bytes);
-    if (done) done = replace ? fs_->rename(draft, path) : fs_->link(draft, path);
-    if (!done && done.error().code == ErrorCode::kUnsupported) done = storage::rename_without_replacing(draft, path);
-    if (!done || !replace) (void)fs_->remove(draft);
-    if (!done && (replace || !fs_->exists(path).value_or(false))) return done;
-    return fs_->sync_dir(folder);
+    return explained(put_through_draft(name, bytes, replace));
   }
 
   Result<std::string> get(const std::string& name) override {
@@ -54,7 +45,7 @@ class DirectoryObjects final : public ObjectStore {
   Result<void> remove(const std::string& name) override {
     const std::string path = join_path(root_, name);
     const Result<void> removed = fs_->remove(path);
-    if (!removed) return removed.error().code == ErrorCode::kNotFound ? Result<void>() : removed;
+    if (!removed) return removed.error().code == ErrorCode::kNotFound ? Result<void>() : explained(removed);
     return fs_->sync_dir(storage::parent_dir(path));
   }
 
@@ -64,6 +55,30 @@ class DirectoryObjects final : public ObjectStore {
   }
 
  private:
+  // The systemd unit makes all but a few folders read-only for the service, while a shell can write to them. Without
+  // this advice the operator would look for the cause in the mounts.
+  Result<void> explained(Result<void> done) const {
+    struct statvfs mount {};
+    if (done || ::statvfs(root_.c_str(), &mount) != 0 || (mount.f_flag & ST_RDONLY) == 0) return done;
+    done.error().message += ". The folder is read-only for this process. Under systemd, add ReadWritePaths=" + root_ +
+                            " to the section [Service] with `systemctl edit cairn`, and restart the node";
+    return done;
+  }
+
+  // Other nodes may write the same name, so each has a draft of its own. One that is left behind is listed and swept.
+  Result<void> put_through_draft(const std::string& name, std::string_view bytes, bool replace) {
+    const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
+    CAIRN_TRY(const std::string mark, random_bytes(8));
+    const std::string draft = join_path(root_, "drafts/" + to_hex(mark));
+    for (const std::string& dir : {folder, storage::parent_dir(draft)}) CAIRN_TRY_VOID(fs_->create_dirs(dir));
+    Result<void> done = write(draft, bytes);
+    if (done) done = replace ? fs_->rename(draft, path) : fs_->link(draft, path);
+    if (!done && done.error().code == ErrorCode::kUnsupported) done = storage::rename_without_replacing(draft, path);
+    if (!done || !replace) (void)fs_->remove(draft);
+    if (!done && (replace || !fs_->exists(path).value_or(false))) return done;
+    return fs_->sync_dir(folder);
+  }
+
   Result<void> write(const std::string& path, std::string_view bytes) {
     CAIRN_TRY(const auto file, fs_->open(path, storage::OpenMode::kCreateNew));
     CAIRN_TRY_VOID(file->write_at(0, bytes));
