@@ -1,6 +1,7 @@
 #include "server/admin/admin_api.h"
 
 #include "base/version.h"
+#include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
 #include "server/admin/openapi.h"
 #include "server/node/node_admin.h"
@@ -69,6 +70,8 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   sources_.forward = [this](NodeId node, AdminRequest request, AdminDone done) {
     forwarder_->forward_to(node, std::move(request), std::move(done));
   };
+  jobs_ = std::make_shared<LocalJobs>(sources_);
+  sources_.jobs = jobs_.get();
   RouteTable table;
   const auto texts = std::make_shared<Descriptions>();
   add_health_routes(table, sources_);

@@ -32,6 +32,7 @@ class BackupService;
 }
 class ClientServer;
 class EventLoop;
+class LocalJobs;
 class NodeAdmin;
 class NodeTls;
 class PeerTransport;
@@ -64,6 +65,7 @@ struct AdminSources {
   std::function<TlsFindings()> tls_findings = {};  // on the range loop
   const GuardMetrics* guard = nullptr;
   PrometheusMetrics* prometheus = nullptr;
+  LocalJobs* jobs = nullptr;  // on the range loop
   Instant started = 0;
   // On any thread. `often`: equal events are counted together, as failures are.
   std::function<void(const AuditEvent&, bool often)> audit = {};
@@ -93,6 +95,7 @@ class AdminApi {
   AdminSessions sessions_;
   std::unique_ptr<AdminForwarder> forwarder_;
   PrometheusMetrics prometheus_;
+  std::shared_ptr<LocalJobs> jobs_;
   std::unique_ptr<Router> router_;
 };
 
@@ -123,7 +126,7 @@ void add_console_routes(RouteTable& table);
 nlohmann::json keyspaces_json(const NodeAdmin& node);  // without the system's
 // Of an error that the leader of group 0 has answered (grants.h). `lists`: the routes that show what there is.
 AdminReply refusal_of(std::string_view reply, std::string_view lists);
-AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists);  // of any answer of that leader
+AdminReply grant_of(std::string_view reply, std::string_view lists);  // The same, or the answer to a dry run.
 Parameter dry_run_parameter();
 bool is_dry_run(const RouteCall& call);
 

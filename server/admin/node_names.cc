@@ -30,4 +30,17 @@ std::expected<NodeId, Problem> node_named(const Directory& directory, std::strin
               .field = std::string(field)});
 }
 
+std::string node_name(const Directory& directory, NodeId node) {
+  const auto found = directory.all_nodes().find(node);
+  return found != directory.all_nodes().end() ? found->second.name : "";
+}
+
+std::string node_identity_text(const Directory& directory, NodeId node) {
+  const auto found = directory.all_nodes().find(node);
+  if (found == directory.all_nodes().end()) return fmt::format("node {} is not known here", node.value);
+  const NodeRecord& record = found->second;
+  return fmt::format("node {} is {}{}at {}", node.value, record.name, record.name.empty() ? "" : " ",
+                     record.addresses.peer);
+}
+
 }  // namespace cairn::server

@@ -76,7 +76,7 @@ std::string node_lines(const ClusterAnswers& answers) {
   // Only where some node has one.
   for (const auto& [head, pointer] :
        {std::pair("TLS-CLIENTS", "/tls_addr"), std::pair("PEER-TLS", "/peer_tls"), std::pair("ZONE", "/zone"),
-        std::pair("MACHINE", "/machine"), std::pair("VERSION", "/facts/version")}) {
+        std::pair("MACHINE", "/machine"), std::pair("VERSION", "/facts/version"), std::pair("NAME", "/name")}) {
     std::vector<std::string> cells{head};
     const bool is_step = cells.front() == "PEER-TLS";
     for (const json& node : answers.nodes) cells.push_back(value_cell(node.value(json::json_pointer(pointer), json())));
@@ -98,6 +98,18 @@ std::string job_lines(const json& all) {
   return "\n" + jobs_view(jobs) + (more == 0 ? "" : fmt::format("and {} more: cairnd job list\n", more));
 }
 
+// Returns a line that names the nodes which a message blames, or nothing if they have no names.
+std::string blamed_line(const json& message) {
+  const json names = message.value("node_names", json::array());
+  std::string line;
+  for (size_t i = 0; i < names.size(); ++i) {
+    if (names.at(i) == "") continue;
+    line += fmt::format("{}node {} is {}", line.empty() ? "  (" : ", ", message.at("nodes").at(i).get<uint64_t>(),
+                        plain(names.at(i)));
+  }
+  return line.empty() ? "" : line + ")\n";
+}
+
 }  // namespace
 
 bool is_well(const ClusterAnswers& answers) { return answers.cluster.at("status") == "ok"; }
@@ -115,6 +127,7 @@ std::string status_page(const ClusterAnswers& answers) {
     for (const json& message : list) {
       text += fmt::format("\n{}: {}\n  {}\n", plain(message.at("severity")), plain(message.at("text")),
                           plain(message.at("hint")));
+      text += blamed_line(message);
     }
   }
   return text;

@@ -1,5 +1,7 @@
 #include "server/node/node_admin.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "base/wait_group.h"
@@ -188,8 +190,18 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
   if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
-  data_plane_.system_rows().request(request,
-                                    [done = std::move(done)](std::string_view reply) { done(std::string(reply)); });
+  // A second decommission has the id of the cancelled one. No node may still give the old result after this answer.
+  const bool reuses_id =
+      request.kind == Request::Kind::kDecommission && job_history_.find(decommission_id(request.node));
+  data_plane_.system_rows().request(
+      request, [this, request, reuses_id, done = std::move(done)](std::string_view reply) {
+        // A leader of an older build takes a cancellation for the move of a busy range.
+        if (request.serial != 0 && reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, request.range.value)))
+          return done(reply_of(
+              Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"}));
+        if (!reuses_id || !reply.starts_with('+')) return done(std::string(reply));
+        data_plane_.system_rows().spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
+      });
 }
 
 Result<DirectoryChange> NodeAdmin::preview(const Request& request) const { return grant(request, planner_.facts()); }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/cluster/planner/job_history.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/identity.h"
 #include "server/cluster/wire/health_report.h"
@@ -35,7 +36,6 @@ class Users;
 struct Advice;
 struct DirectoryChange;
 struct HealthSummary;
-struct Job;
 struct KeyspaceChoices;
 struct RangeFacts;
 struct RangeReport;
@@ -105,6 +105,7 @@ class NodeAdmin : NodePart {
   PeerReportFacts report_of(NodeId node) const;
   const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
   std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
+  JobHistory& job_history() { return job_history_; }
   Advice advice() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
@@ -149,7 +150,7 @@ class NodeAdmin : NodePart {
   // Sends an operator's request to the leader of the system range. `done` gets the RESP reply (grants.h), and if the
   // request is granted, only once this node has applied the change. A dry run is answered from what this node knows.
   void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
-  // Cancels one of jobs(). `done` gets a reply as from request().
+  // Cancels a job, but for a scrub. `done` gets a reply as from request().
   void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> preview(const Request& request) const;
@@ -182,6 +183,7 @@ class NodeAdmin : NodePart {
   const PlannerDriver& planner_;
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;
+  JobHistory job_history_;
   // When watch_intents() first saw the prepared writes of each undecided transaction, by transaction id.
   std::map<std::string, Instant> intents_seen_;
 };

@@ -51,7 +51,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
     if (catalog.queued && serial == catalog.last_serial + 1) {
       // The serial is used up, so that no flush takes a later job for its backup.
       const BackupOrder order{.store = catalog.queued->store};
-      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, "it was cancelled"});
+      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, std::string(kCancelledReason)});
       forget_old_jobs(catalog, now_ms);
       catalog.queued.reset();
       return catalog.encode();
@@ -59,7 +59,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
     if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
-    catalog.end(Error{ErrorCode::kInUse, "it was cancelled"}, now_ms);
+    catalog.end(Error{ErrorCode::kInUse, std::string(kCancelledReason)}, now_ms);
     return catalog.encode();
   };
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
@@ -100,17 +100,11 @@ std::vector<Job> NodeAdmin::jobs() const {
 
 void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
   if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
-  if (job.kind == Job::Kind::kBackup)
+  if (job.kind == Job::Kind::kBackup && !job.has_ended())
     return cancel_backup(data_plane_.system_rows(), job, dry_run, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation(job);
   if (!asked) return done(reply_of(asked.error()));
-  // A leader of an older build takes the request for a move of a busy range.
-  request(*asked, dry_run, [range = job.range, done = std::move(done)](std::string reply) {
-    if (reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, range.value)))
-      reply =
-          reply_of(Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"});
-    done(std::move(reply));
-  });
+  request(*asked, dry_run, std::move(done));
 }
 
 Advice NodeAdmin::advice() const {

@@ -87,6 +87,7 @@ void Node::load_directory() {
     }
     state_.directory_loaded = true;
     rows_since_load_.clear();
+    admin_.job_history().observe(state_.directory);
     directory_changed();
   };
   data_plane_.system_replica()->tablet().fetch(std::move(request), loop_.unless_stopped(loaded));
@@ -94,6 +95,7 @@ void Node::load_directory() {
 
 void Node::system_replaced() {
   state_.directory.clear();
+  admin_.job_history().forget_running();
   load_directory();
 }
 
@@ -111,6 +113,7 @@ void Node::system_applied(std::string_view operations) {
     changed = true;
   }
   if (!changed) return;
+  if (state_.directory_loaded) admin_.job_history().observe(state_.directory);
   // At once: the next command is routed by this map, and its client would seem to ignore a map that it has.
   data_plane_.router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
   // Posted: replicas are not created in the middle of a core's step.

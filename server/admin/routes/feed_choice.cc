@@ -6,6 +6,7 @@
 #include "server/admin/replica_calls.h"
 #include "server/call/outcome.h"
 #include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/feed.h"
@@ -48,7 +49,9 @@ std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& w
     return mistake("feed.keep", "feed.keep is no length of time",
                    "Write a whole number and one of the units s, m, h, d, w and y, such as 15d or 90m.");
   }
-  return Feed{.keep_ms = *keep_ms, .classes = *classes, .stream = stream, .prefix = prefix}.encode();
+  const Feed feed{.keep_ms = *keep_ms, .classes = *classes, .stream = stream, .prefix = prefix};
+  if (const auto wrong = mistake_in_feed(feed)) return mistake(wrong->field.c_str(), wrong->text, "");
+  return feed.encode();
 }
 
 // The stream of a feed begins with a gap, and ends with an event or a gap. An application may have gone on writing to
@@ -118,7 +121,7 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
   const AdminDone go_on = [=, &node, effect = change->events.front()](AdminReply rest) {
     if (rest.status != 200) return done(std::move(rest));
     if (dry_run) {
-      json granted = json::parse(change_rest ? rest.body : grant_of("+" + effect + "\r\n", true, "/v1/keyspaces").body);
+      json granted = json::parse(change_rest ? rest.body : grant_of("+" + effect + "\r\n", "/v1/keyspaces").body);
       add_loss(granted, drops ? "the changes that wait for the stream are dropped" : "");
       const Feed feed = Feed::decode(request.text);
       if (!has_other_stream || feed.stream.empty()) return done(json_reply(granted));
@@ -129,7 +132,7 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
     }
     if (!sends) return done(answer());
     node.request(request, false, [=, &node](const std::string& reply) {
-      if (!reply.starts_with('+')) return done(grant_of(reply, true, "/v1/keyspaces"));
+      if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
       node.await_rules([=, &node] {
         done(fences_stand(node.directory(), keyspace)
                  ? answer()

@@ -5,6 +5,7 @@
 
 #include "config/node_config.h"
 #include "server/admin/data_routes.h"
+#include "server/admin/local_jobs.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/job/backup_service.h"
@@ -164,7 +165,7 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
               .reply());
   }
   s.backups->begin(order, [done](const Result<uint64_t>& serial) {
-    done(serial ? json_reply({{"job", fmt::format("backup-{}", *serial)}}, 202) : backup_problem(serial.error()));
+    done(serial ? accepted_reply(json::object(), fmt::format("backup-{}", *serial)) : backup_problem(serial.error()));
   });
 }
 
@@ -207,18 +208,17 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
   const auto add_job = [&](std::string_view method, std::string_view path, std::string_view name,
                            std::string_view summary, Access access, BackupOrder::Kind kind,
                            std::vector<Parameter> parameters) {
-    table.push_back(
-        {.method = method,
-         .path = path,
-         .id = name,
-         .summary = summary,
-         .access = access,
-         .parameters = std::move(parameters),
-         .body = {},
-         .answers = {{202, kJson, "BegunBackupJob", "The job; /v1/backup-jobs tells how it ends"}, unknown, refused},
-         .run = [&s, kind](const CallPointer& call, const AdminDone& done) {
-           order_backup_job(s, kind, *call, done);
-         }});
+    table.push_back({.method = method,
+                     .path = path,
+                     .id = name,
+                     .summary = summary,
+                     .access = access,
+                     .parameters = std::move(parameters),
+                     .body = {},
+                     .answers = {{202, kJson, "BegunBackupJob", "The job that does it"}, unknown, refused},
+                     .run = [&s, kind](const CallPointer& call, const AdminDone& done) {
+                       order_backup_job(s, kind, *call, done);
+                     }});
   };
   using Kind = BackupOrder::Kind;
   table.push_back({.method = "GET",

@@ -9,6 +9,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/member_status_history.h"
+#include "server/admin/node_names.h"
 #include "server/admin/routes/routes_history.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/advice.h"
@@ -119,9 +120,18 @@ void add_idle_settings(json& warnings, json& notes, const Users& users) {
   }
 }
 
-json decisive_json(const HealthSummary& health) {
+void add_names_of_blamed(json& messages, const Directory& directory) {
+  for (json& one : messages) {
+    json names = json::array();
+    for (const json& node : one.at("nodes")) names.push_back(node_name(directory, NodeId{node.get<uint64_t>()}));
+    one["node_names"] = std::move(names);
+  }
+}
+
+json decisive_json(const HealthSummary& health, const Directory& directory) {
   json list = json::array();
-  for (const auto& [node, ranges] : health.decisive) list.push_back({{"node", node.value}, {"ranges", ranges}});
+  for (const auto& [node, ranges] : health.decisive)
+    list.push_back({{"node", node.value}, {"name", node_name(directory, node)}, {"ranges", ranges}});
   return list;
 }
 
@@ -140,9 +150,11 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   add_idle_settings(messages, notes, node.users());
   if (s.tls_findings) add_tls_findings(messages, notes, s.tls_findings());
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
+  add_names_of_blamed(messages, node.directory());
   done(json_reply({{"id", to_hex(node.identity().cluster)},
                    {"version", kVersion},
                    {"node", node.identity().node.value},
+                   {"node_name", node_name(node.directory(), node.identity().node)},
                    {"ready", ready},
                    {"status", messages.empty()   ? "ok"
                               : health.failing() ? "failing"
@@ -163,7 +175,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                      {"leaderless", health.leaderless},
                      {"refusing_writes", health.refusing},
                      {"short_of_copies", health.short_of_copies},
-                     {"decisive_nodes", decisive_json(health)}}},
+                     {"decisive_nodes", decisive_json(health, node.directory())}}},
                    {"keyspaces", keyspaces_json(node)},
                    {"can_lose_one_more_node", ready && health.survives_a_loss()}}));
 }
@@ -194,10 +206,12 @@ json node_json(const NodeAdmin& node, const MemberStatusHistory& watch, const Pe
     if (const RangeFacts* told = node.range_facts(id)) bytes += told->bytes;
   }
   return {{"id", peer.record.id.value},
+          {"name", peer.record.name},
           {"client_addr", peer.record.addresses.any_client()},
           {"tls_addr", peer.record.addresses.tls},
           {"peer_tls", report.tls ? json(config::name_of(report.tls->peer_step)) : json(nullptr)},
           {"cluster_addr", peer.record.cluster_address},
+          {"internal_addr", peer.record.internal.client},
           {"peer_addr", peer.record.addresses.peer},
           {"admin_addr", peer.record.addresses.admin},
           {"incarnation", peer.incarnation.value},
@@ -255,18 +269,20 @@ void add_cluster_routes(RouteTable& table, const AdminSources& s) {
        .body = {},
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Node"}})", "All members"}},
        .run = [&s, watch](const CallPointer&, const AdminDone& done) { nodes(s, *watch, done); }});
-  table.push_back({.method = "GET",
-                   .path = "/v1/nodes/{id}",
-                   .id = "getNode",
-                   .summary = "One node",
-                   .access = Access::kViewer,
-                   .runs_on = RunsOn::kRangeLoop,
-                   .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "node id", .example = "1"}},
-                   .body = {},
-                   .answers = {{200, kJson, "Node", "The node"}, {404, kProblemJson, "Problem", "No such node"}},
-                   .run = [&s, watch](const CallPointer& call, const AdminDone& done) {
-                     node_by_id(s, *watch, call->number("id").value_or(0), done);
-                   }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/nodes/{id}",
+       .id = "getNode",
+       .summary = "One node",
+       .access = Access::kViewer,
+       .runs_on = RunsOn::kRangeLoop,
+       .parameters =
+           {{.name = "id", .kind = ParameterKind::kNode, .help = "number or name of the node", .example = "1"}},
+       .body = {},
+       .answers = {{200, kJson, "Node", "The node"}, {404, kProblemJson, "Problem", "No such node"}},
+       .run = [&s, watch](const CallPointer& call, const AdminDone& done) {
+         node_by_id(s, *watch, call->number("id").value_or(0), done);
+       }});
 }
 
 }  // namespace cairn::server

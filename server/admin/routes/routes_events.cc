@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/node_names.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/node/node_admin.h"
 
@@ -44,10 +45,13 @@ void range_events(const AdminSources& s, const RouteCall& call, const AdminDone&
   const auto protocol = row != nullptr ? consensus::protocol_of(row->keyspace_id) : consensus::Protocol::kRaft;
   const json head = {
       {"range", id.value}, {"keyspace", row != nullptr ? row->keyspace : "system"}, {"consensus", to_string(protocol)}};
-  const auto answer = [head, done](const RangeReport& found) {
+  const auto answer = [&s, head, done](const RangeReport& found) {
     json out = head;
     out["replicas"] = out["unreachable"] = json::array();
-    for (const ReplicaReport& report : found.replicas) out["replicas"].push_back(report_json(report));
+    for (const ReplicaReport& report : found.replicas) {
+      out["replicas"].push_back(report_json(report));
+      out["replicas"].back()["name"] = node_name(s.node->directory(), report.node);
+    }
     for (const NodeId node : found.unreachable) out["unreachable"].push_back(node.value);
     done(json_reply(out));
   };

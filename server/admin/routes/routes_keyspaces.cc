@@ -6,9 +6,11 @@
 #include "base/text.h"
 #include "base/wait_group.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/local_jobs.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
 #include "server/admin/routes/feed_choice.h"
+#include "server/admin/routes/keyspace_mistakes.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
@@ -259,7 +261,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   void send() {
     if (std::exchange(over_, true)) return;
     s_.node->request(request_, dry_run_, [self = shared_from_this()](const std::string& reply) {
-      if (self->dry_run_ || !reply.starts_with('+')) return self->done_(grant_of(reply, true, "/v1/keyspaces"));
+      if (self->dry_run_ || !reply.starts_with('+')) return self->done_(grant_of(reply, "/v1/keyspaces"));
       self->s_.node->await_rules([self] { self->answer(); });
     });
   }
@@ -290,13 +292,13 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
-  if (record.name.empty()) return done(Problem{.status = 400, .detail = "the name is empty", .field = "name"}.reply());
   record.number = body.value("number", 0U);
   record.ranges = body.value("ranges", 0U);
   for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
   take_choices(body, record);
+  if (const auto mistake = mistake_in_new_keyspace(record, s.node->directory())) return done(mistake->reply());
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
@@ -325,7 +327,7 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(why, "max_bytes"));
   if (const std::string why = feed_objection_to_limit(directory, {}, record.limit); !why.empty())
     return done(conflict(why, "eviction"));
-  if (dry_run) return done(grant_of("+keyspace default is changed\r\n", true, "/v1/keyspaces"));
+  if (dry_run) return done(grant_of("+keyspace default is changed\r\n", "/v1/keyspaces"));
   s.node->change_keyspace(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
     done(Problem{.status = 503,
@@ -351,6 +353,9 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
                     .reply());
   }
   if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  KeyspaceRecord named;
+  take_choices(body, named);
+  if (const auto mistake = mistake_in_lists(named)) return done(mistake->reply());
   if (body.contains("feed")) {
     json rest = body;
     rest.erase("feed");
@@ -373,7 +378,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
 }
 
 // The deletion of a keyspace, behind the backup that `--before-flush` asks for. A backup may take longer than a request
-// may. Then the answer names its job, and this node goes on alone.
+// may. Then the answer names a job, and this node goes on alone.
 class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
  public:
   GuardedDeletion(const AdminSources& sources, KeyspaceRecord record, AdminDone done)
@@ -406,11 +411,11 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     is_given_up_ = serial_ == 0;
     if (is_given_up_)
       return answer(refusal_of("-nothing was removed: the system range does not answer", "/v1/cluster"));
-    const std::string job = fmt::format("backup-{}", serial_);
-    answer(json_reply({{"dry_run", false},
-                       {"job", job},
-                       {"effect", fmt::format("keyspace {} is deleted after the job {}", record_.name, job)}},
-                      202));
+    const std::string backup = fmt::format("backup-{}", serial_);
+    const std::string effect = fmt::format("keyspace {} is deleted after the job {}", record_.name, backup);
+    job_ = s_.jobs->begin({.id = {}, .kind = Job::Kind::kKeyspaceDeletion, .text = effect, .serial = serial_});
+    // Released clients look for `job` in /v1/backup-jobs, so it stays the backup, and the deletion has another member.
+    answer(accepted_reply({{"dry_run", false}, {"job", backup}, {"deletion_job", job_}, {"effect", effect}}, job_));
   }
 
   void go_on(std::string_view reply) {
@@ -427,6 +432,9 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     if (done_) return std::exchange(done_, nullptr)(std::move(reply));
     log_line(reply.status == 200 ? LogLevel::kInfo : LogLevel::kWarn,
              fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
+    if (reply.status == 200) return s_.jobs->end(job_, Job::State::kDone);
+    const std::string reason = json::parse(reply.body).value("detail", "");
+    s_.jobs->end(job_, reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed, reason);
   }
 
   const AdminSources& s_;
@@ -434,14 +442,17 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
   AdminDone done_;                // Null once the request is answered.
   std::optional<KeyspaceId> id_;  // The keyspace that had the name before the backup.
   uint64_t serial_ = 0;           // The job of the backup, once it is known.
+  std::string job_;               // The job of the deletion, once the answer has named it.
   bool is_given_up_ = false, is_sent_ = false;
 };
 
 void delete_keyspace(const AdminSources& s, const std::string& name, bool dry_run, const AdminDone& done) {
   if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
   const KeyspaceRecord record{.strategy = {}, .name = name};
-  if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_hold_back())
+  if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_hold_back()) {
+    if (const auto full = s.jobs->refusal()) return done(full->reply());
     return std::make_shared<GuardedDeletion>(s, record, done)->start();
+  }
   std::make_shared<KeyspaceCall>(s, Request::Kind::kDeleteKeyspace, record, dry_run, done)->start();
 }
 

@@ -4,6 +4,8 @@
 #include <ranges>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/jobs/granted_jobs.h"
+#include "server/cluster/wire/range_facts.h"
 #include "server/cluster/wire/requests.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
@@ -31,10 +33,25 @@ std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, co
                  .hint = "Nothing was changed."};
 }
 
+// Finds what is wrong with a request whatever the state of the cluster is.
+std::optional<Problem> mistake_in_order(const Request& request) {
+  const auto mistake = [](const char* field, std::string detail) {
+    return Problem{.status = 400, .detail = std::move(detail), .field = field};
+  };
+  if (request.slot != 0 && !request.text.empty()) return mistake("key", "a split takes `slot` or `key`, but not both");
+  if (request.text.size() > kSplitKeyMax)
+    return mistake("key", fmt::format("a key to split before has at most {} bytes", kSplitKeyMax));
+  if (request.kind == Request::Kind::kMove && request.from == request.node)
+    return mistake("to", "`from` and `to` name the same node");
+  return std::nullopt;
+}
+
 Route route_of(const AdminSources& s, Operation operation) {
   const bool of_range = operation.path.starts_with("/v1/ranges");
-  operation.parameters.push_back(
-      {.name = "id", .kind = ParameterKind::kNumber, .help = of_range ? "range id" : "node id", .example = "1"});
+  operation.parameters.push_back({.name = "id",
+                                  .kind = of_range ? ParameterKind::kNumber : ParameterKind::kNode,
+                                  .help = of_range ? "range id" : "number or name of the node",
+                                  .example = "1"});
   operation.parameters.push_back(dry_run_parameter());
   const auto run = [&s, kind = operation.kind, of_range](const CallPointer& call, const AdminDone& done) {
     const uint64_t id = call->number("id").value_or(0);
@@ -44,11 +61,9 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .from = {call->number("from").value_or(0)},
                           .slot = call->number("slot").value_or(0),
                           .text = call->text("key") != nullptr ? *call->text("key") : ""};
+    if (const auto mistake = mistake_in_order(request)) return done(mistake->reply());
     if (const auto refused = refuse_leaderless_transfer(s.node->directory(), request)) return done(refused->reply());
-    const bool dry_run = is_dry_run(*call);
-    s.node->request(request, dry_run, [done, dry_run](const std::string& reply) {
-      done(grant_of(reply, dry_run, "/v1/ranges, /v1/nodes or /v1/jobs"));
-    });
+    request_as_job(s, request, is_dry_run(*call), done);
   };
   return {.method = "POST",
           .path = operation.path,
@@ -59,7 +74,7 @@ Route route_of(const AdminSources& s, Operation operation) {
           .parameters = std::move(operation.parameters),
           .body = {},
           .answers = {{200, kJson, "Grant", "What would happen"},
-                      {202, kJson, "Grant", "What happens now; /v1/jobs shows how far it is"},
+                      {202, kJson, "Grant", "What happens now, and the job that does it"},
                       {404, kProblemJson, "Problem", "No such range or node"},
                       {409, kProblemJson, "Problem", "It cannot be, and why"}},
           .run = run};
@@ -89,9 +104,9 @@ AdminReply refusal_of(std::string_view reply, std::string_view lists) {
       .reply();
 }
 
-AdminReply grant_of(std::string_view reply, bool dry_run, std::string_view lists) {
+AdminReply grant_of(std::string_view reply, std::string_view lists) {
   if (!reply.starts_with('+')) return refusal_of(reply, lists);
-  return json_reply({{"dry_run", dry_run}, {"effect", first_line_of(reply)}}, dry_run ? 200 : 202);
+  return json_reply({{"dry_run", true}, {"effect", first_line_of(reply)}});
 }
 
 Parameter dry_run_parameter() {
@@ -107,12 +122,12 @@ bool is_dry_run(const RouteCall& call) { return call.text("dry_run") != nullptr 
 void add_placement_routes(RouteTable& table, const AdminSources& sources) {
   using Kind = Request::Kind;
   const Parameter from{.name = "from",
-                       .kind = ParameterKind::kNumber,
+                       .kind = ParameterKind::kNode,
                        .help = "node that loses its copy",
                        .example = "1",
                        .required = true};
   const Parameter to{
-      .name = "to", .kind = ParameterKind::kNumber, .help = "node that gets it", .example = "2", .required = true};
+      .name = "to", .kind = ParameterKind::kNode, .help = "node that gets it", .example = "2", .required = true};
   const Parameter slot{.name = "slot",
                        .kind = ParameterKind::kNumber,
                        .help = "first slot of the new range; default: the middle",

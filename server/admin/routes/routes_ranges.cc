@@ -5,6 +5,7 @@
 #include <map>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/node_names.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/wire/range_facts.h"
@@ -130,6 +131,7 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
     const auto leader = node.directory().nodes().find(status.consensus.leader);
     out["leader"] = {
         {"node", status.consensus.leader.value},
+        {"name", node_name(node.directory(), status.consensus.leader)},
         {"client_addr", leader == node.directory().nodes().end() ? "" : leader->second.addresses.any_client()}};
   }
   const auto views =
@@ -137,6 +139,7 @@ json range_json(const NodeAdmin& node, RangeId id, const std::optional<RangeStat
   out["replicas"] = json::array();
   for (const ShownReplica& view : views) {
     out["replicas"].push_back({{"node", view.node.value},
+                               {"name", node_name(node.directory(), view.node)},
                                {"replica", view.replica.value},
                                {"role", view.role},
                                {"match", view.match},
@@ -274,11 +277,8 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
              .help = "a key: the answer is its range's object, not a list",
              .example = "user:42"},
             {.name = "keyspace", .help = "name of a keyspace", .example = "default"},
-            {.name = "node",
-             .kind = ParameterKind::kNumber,
-             .help = "only ranges with a replica there",
-             .example = "1"},
-            {.name = "leader", .kind = ParameterKind::kNumber, .help = "only ranges led by it", .example = "1"},
+            {.name = "node", .kind = ParameterKind::kNode, .help = "only ranges with a replica there", .example = "1"},
+            {.name = "leader", .kind = ParameterKind::kNode, .help = "only ranges led by it", .example = "1"},
             {.name = "state",
              .kind = ParameterKind::kChoice,
              .help = "degraded: a replica is unreachable, far behind, or receives a snapshot",

@@ -5,6 +5,8 @@
 
 #include "base/text.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/local_jobs.h"
+#include "server/admin/node_names.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/node/node_admin.h"
@@ -14,14 +16,24 @@ namespace {
 
 using nlohmann::json;
 
-// Empty: it is no list of node ids.
-std::set<NodeId> parse_nodes(std::string_view text) {
+// Takes a list of numbers and names with commas.
+std::expected<std::set<NodeId>, Problem> lost_nodes(const Directory& directory, std::string_view text) {
+  const Problem malformed{.status = 400,
+                          .detail = "give the ids or names of nodes, as in 2,3",
+                          .hint = "/v1/nodes lists them.",
+                          .field = "lost"};
   std::set<NodeId> nodes;
   for (const auto& part : std::views::split(text, ',')) {
-    NodeId node;
-    if (!parse_whole_text(std::string_view(part), node.value)) return {};
-    nodes.insert(node);
+    // A number may also be that of a node which has left.
+    if (NodeId number; parse_whole_text(std::string_view(part), number.value)) {
+      nodes.insert(number);
+      continue;
+    }
+    const auto named = node_named(directory, std::string_view(part), "lost");
+    if (!named) return std::unexpected(named.error().status == 404 ? malformed : named.error());
+    nodes.insert(*named);
   }
+  if (nodes.empty()) return std::unexpected(malformed);
   return nodes;
 }
 
@@ -56,9 +68,9 @@ Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
 }
 
 AdminReply recover(NodeAdmin& node, const RouteCall& call) {
-  const std::set<NodeId> lost = parse_nodes(*call.text("lost"));
-  if (lost.empty())
-    return Problem{.status = 400, .detail = "name the ids of nodes, as in 2,3", .field = "lost"}.reply();
+  const auto named = lost_nodes(node.directory(), *call.text("lost"));
+  if (!named) return named.error().reply();
+  const std::set<NodeId>& lost = *named;
   const auto losses = node.losses(lost);
   if (!losses) {
     const unsigned status = losses.error().code == ErrorCode::kNotFound ? 404 : 409;
@@ -76,8 +88,13 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
       "{} ranges go on with their surviving copies, and lose the writes that these had not received. {} ranges have no "
       "surviving copy, and lose all their keys",
       losses->ranges.size() - empty, empty);
-  return json_reply({{"dry_run", !applies}, {"effect", effect}, {"ranges", ranges}, {"repeat_at", losses->others}},
-                    applies ? 202 : 200);
+  json identities = json::array(), others = json::array();
+  for (const NodeId id : losses->other_nodes) others.push_back(id.value);
+  for (const NodeId id : lost) identities.push_back(node_identity_text(node.directory(), id));
+  const json body = {{"dry_run", !applies},         {"effect", effect},   {"lost", identities}, {"ranges", ranges},
+                     {"repeat_at", losses->others}, {"repeat_on", others}};
+  // Another survivor that has not been told yet would report no recovery, or an earlier one.
+  return applies ? accepted_reply(body, fmt::format("recovery@{}", node.identity().node.value)) : json_reply(body);
 }
 
 }  // namespace
@@ -89,13 +106,15 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
        .id = "recover",
        .summary = "Shows what is lost if the cluster goes on without a majority; with `apply` this node goes on",
        .access = Access::kAdmin,
-       .parameters =
-           {{.name = "lost", .help = "ids of the nodes that never come back", .example = "2,3", .required = true},
-            {.name = "apply",
-             .kind = ParameterKind::kChoice,
-             .help = "true: this node gives them up for good",
-             .example = "false",
-             .choices = "true|false"}},
+       .parameters = {{.name = "lost",
+                       .help = "numbers or names of the nodes that never come back",
+                       .example = "2,3",
+                       .required = true},
+                      {.name = "apply",
+                       .kind = ParameterKind::kChoice,
+                       .help = "true: this node gives them up for good",
+                       .example = "false",
+                       .choices = "true|false"}},
        .body = {},
        .answers = {{200, kJson, "Recovery", "What would happen"},
                    {202, kJson, "Recovery", "This node has given them up; the other survivors need the same request"},

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "server/admin/admin_api.h"
+#include "server/admin/node_names.h"
 #include "server/admin/replica_calls.h"
 #include "server/node/node_admin.h"
 #include "sharding/hash_ring.h"
@@ -24,7 +25,7 @@ sharding::HashRing ring_of(const Directory& directory) {
 }
 
 // A point owns the arc that ends at it.
-void add_ring_points(json& out, const sharding::HashRing& ring) {
+void add_ring_points(json& out, const sharding::HashRing& ring, const Directory& directory) {
   std::map<NodeId, double> shares;
   uint64_t before = ring.empty() ? 0 : ring.points().back().hash;
   out["points"] = out["nodes"] = json::array();
@@ -32,7 +33,8 @@ void add_ring_points(json& out, const sharding::HashRing& ring) {
     out["points"].push_back({{"at", share_of_ring(hash)}, {"node", node.value}});
     shares[node] += share_of_ring(hash - std::exchange(before, hash));
   }
-  for (const auto& [node, share] : shares) out["nodes"].push_back({{"node", node.value}, {"share", share}});
+  for (const auto& [node, share] : shares)
+    out["nodes"].push_back({{"node", node.value}, {"name", node_name(directory, node)}, {"share", share}});
 }
 
 json ring_range_json(const sharding::HashRing& ring, const sharding::RangeDescriptor& row, size_t copies) {
@@ -51,7 +53,7 @@ void show_ring(const Directory& directory, const std::string& name, const AdminD
               {"rebalancing", sharding::to_string(directory.rebalancing(*keyspace))},
               {"virtual_nodes", sharding::HashRing::kVirtualNodes},
               {"ranges", json::array()}};
-  add_ring_points(out, ring);
+  add_ring_points(out, ring, directory);
   for (const auto& [id, row] : directory.ranges()) {
     if (row.keyspace_id == *keyspace && !is_ordered(*keyspace))
       out["ranges"].push_back(ring_range_json(ring, row, directory.replication_factor(*keyspace)));

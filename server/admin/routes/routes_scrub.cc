@@ -1,5 +1,8 @@
 // Checking the SSTables of this node while it serves.
+#include <fmt/format.h>
+
 #include "server/admin/admin_api.h"
+#include "server/admin/local_jobs.h"
 #include "server/admin/replica_calls.h"
 #include "server/node/node_admin.h"
 
@@ -25,14 +28,47 @@ json scrub_json(const storage::ScrubStatus& status) {
           {"findings", std::move(findings)}};
 }
 
-void start(const AdminSources& s, const std::vector<RangeId>& ranges, const AdminDone& done) {
+// Copies the state of the node's scrub into its job. Returns whether the job still runs. If a scheduled scrub has
+// followed at once, the job goes on with that one, because it reads the same files.
+bool update_scrub_job(const AdminSources& s, const std::string& id) {
+  using State = storage::ScrubStatus::State;
+  Job* job = s.jobs->running(id);
+  if (job == nullptr) return false;
+  const storage::ScrubStatus status = s.node->scrub_status();
+  job->done = status.bytes_done;
+  job->total = status.bytes;
+  if (status.state == State::kRunning) return true;
+  if (status.state == State::kCancelled) {
+    s.jobs->end(id, Job::State::kCancelled, std::string(kCancelledReason));
+  } else if (status.errors != 0) {
+    const std::string first = status.findings.empty() ? "" : "; the first: " + status.findings.front().damage;
+    s.jobs->end(id, Job::State::kFailed, fmt::format("{} SSTables are damaged or unreadable{}", status.errors, first));
+  } else {
+    s.jobs->end(id, Job::State::kDone);
+  }
+  return false;
+}
+
+void watch_scrub_job(const AdminSources& s, const std::string& id) {
+  constexpr Duration kPause = 50 * kMillisecond;
+  if (update_scrub_job(s, id)) s.range_executor->run_after(kPause, [&s, id] { watch_scrub_job(s, id); });
+}
+
+// `job` is the id of the newest scrub's job, which must get its result before the next scrub replaces the status.
+void start(const AdminSources& s, std::string& job, const std::vector<RangeId>& ranges, const AdminDone& done) {
+  update_scrub_job(s, job);
   if (!s.node->start_scrub(ranges)) {
     return done(Problem{.status = 409,
                         .detail = "a scrub is under way on this node",
                         .hint = "GET /v1/storage/scrub shows how far it is; DELETE ends it."}
                     .reply());
   }
-  done(json_reply(scrub_json(s.node->scrub_status()), 202));
+  job = s.jobs->begin({.id = {},
+                       .kind = Job::Kind::kScrub,
+                       .text = fmt::format("a scrub of {} ranges", ranges.size()),
+                       .node = s.node->identity().node});
+  watch_scrub_job(s, job);
+  done(accepted_reply(scrub_json(s.node->scrub_status()), job));
 }
 
 void cancel(const AdminSources& s, const AdminDone& done) {
@@ -60,7 +96,9 @@ void add_scrub_routes(RouteTable& table, const AdminSources& s) {
        .answers = {{202, kJson, "Scrub", "It has begun"},
                    {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"},
                    {409, kProblemJson, "Problem", "One is under way"}},
-       .run = about_replicas(s, &start)});
+       .run = about_replicas(
+           s, [job = std::make_shared<std::string>()](const AdminSources& sources, const auto& ranges,
+                                                      const auto& done) { start(sources, *job, ranges, done); })});
   table.push_back({.method = "GET",
                    .path = "/v1/storage/scrub",
                    .id = "getScrub",

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/local_jobs.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
 #include "server/node/data_plane/data_plane_facts.h"
@@ -170,13 +171,22 @@ void amplification(const AdminSources& s, const RouteCall& call, const std::vect
                    {"ranges", std::move(ranges)}}));
 }
 
-// Answers once everything that was applied when it was asked for lies in SSTables, or the limit has passed.
+std::string begin_storage_job(const AdminSources& s, Job::Kind kind, size_t ranges) {
+  return s.jobs->begin({.id = {},
+                        .kind = kind,
+                        .text = fmt::format("a {} of {} ranges", to_string(kind), ranges),
+                        .node = s.node->identity().node,
+                        .total = ranges});
+}
+
+// Answers once everything that was applied when it was asked for lies in SSTables. If that takes longer than the
+// caller waits, the answer names a job, which gets the result.
 class Flush : public std::enable_shared_from_this<Flush> {
  public:
   Flush(const AdminSources& s, AdminDone done) : s_(s), done_(std::move(done)) {}
 
-  void start(const std::vector<RangeId>& replicas) {
-    end_ = s_.node->now() + kWaitLimit;
+  void start(const std::vector<RangeId>& replicas, Duration wait) {
+    end_ = s_.node->now() + wait;
     for (const RangeId range : replicas) {
       const storage::TabletStats stats = s_.node->replica(range)->tablet;
       bytes_ += stats.memtable_bytes;
@@ -197,17 +207,26 @@ class Flush : public std::enable_shared_from_this<Flush> {
       damaged_ += stats.corrupt ? 1 : 0;
       return stats.corrupt || stats.flushed.index >= target.second;
     });
-    if (targets_.empty() || s_.node->now() >= end_) return finish();
-    s_.range_executor->run_after(kFlushLook, [self = shared_from_this()] { self->look(); });
+    if (job_.empty() && (targets_.empty() || s_.node->now() >= end_)) answer();
+    if (Job* job = s_.jobs->running(job_)) job->done = asked_ - targets_.size();
+    if (!targets_.empty()) {
+      const Duration pause = job_.empty() ? kFlushLook : 10 * kFlushLook;
+      s_.range_executor->run_after(pause, [self = shared_from_this()] { self->look(); });
+    } else if (damaged_ != 0) {
+      s_.jobs->end(job_, Job::State::kFailed, fmt::format("{} damaged replicas were not flushed", damaged_));
+    } else {
+      s_.jobs->end(job_, Job::State::kDone);
+    }
   }
-  void finish() {
-    const bool through = targets_.empty();
-    done_(json_reply({{"complete", through && damaged_ == 0},
-                      {"ranges", asked_},
-                      {"ranges_left", targets_.size()},
-                      {"ranges_damaged", damaged_},
-                      {"memtable_bytes", bytes_}},
-                     through ? 200 : 202));
+  void answer() {
+    const json body = {{"complete", targets_.empty() && damaged_ == 0},
+                       {"ranges", asked_},
+                       {"ranges_left", targets_.size()},
+                       {"ranges_damaged", damaged_},
+                       {"memtable_bytes", bytes_}};
+    if (targets_.empty()) return done_(json_reply(body));
+    job_ = begin_storage_job(s_, Job::Kind::kFlush, asked_);
+    done_(accepted_reply(body, job_));
   }
 
   const AdminSources& s_;
@@ -216,26 +235,23 @@ class Flush : public std::enable_shared_from_this<Flush> {
   size_t asked_ = 0, damaged_ = 0;
   uint64_t bytes_ = 0;
   Instant end_ = 0;
+  std::string job_;  // Empty unless the answer was 202.
 };
 
-void flush(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
-  std::make_shared<Flush>(s, done)->start(replicas);
-}
-
-// Answers once what was there when it was asked for lies in as few runs as the strategy allows, or the limit has
-// passed.
+// Answers once what was there when it was asked for lies in as few runs as the strategy allows. If that takes longer
+// than the caller waits, the answer names a job, which gets the result.
 class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
  public:
   FullCompaction(const AdminSources& s, AdminDone done) : s_(s), done_(std::move(done)) {}
 
-  void start(const std::vector<RangeId>& replicas) {
+  void start(const std::vector<RangeId>& replicas, Duration wait) {
     asked_ = left_ = replicas.size();
     for (const RangeId range : replicas) {
       bytes_ += s_.node->replica(range)->tablet.sstable_bytes;
       s_.node->compact(range, [self = shared_from_this()](Result<void> result) { self->ended(result); });
     }
-    if (left_ == 0) return finish();
-    s_.range_executor->run_after(kWaitLimit, [self = shared_from_this()] { self->finish(); });
+    if (left_ == 0 || wait == 0) return answer();
+    s_.range_executor->run_after(wait, [self = shared_from_this()] { self->answer(); });
   }
 
  private:
@@ -245,17 +261,19 @@ class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
       ++failed_;
       error_ = to_string(result.error());
     }
-    if (left_ == 0) finish();
+    if (Job* job = s_.jobs->running(job_)) job->done = asked_ - left_;
+    if (left_ != 0) return;
+    answer();
+    s_.jobs->end(job_, failed_ == 0 ? Job::State::kDone : Job::State::kFailed, error_);
   }
-  void finish() {
+  void answer() {
     if (std::exchange(answered_, true)) return;
-    done_(json_reply({{"complete", left_ + failed_ == 0},
-                      {"ranges", asked_},
-                      {"ranges_left", left_},
-                      {"ranges_failed", failed_},
-                      {"error", error_},
-                      {"sstable_bytes", bytes_}},
-                     left_ == 0 ? 200 : 202));
+    const json body = {{"complete", left_ + failed_ == 0}, {"ranges", asked_}, {"ranges_left", left_},
+                       {"ranges_failed", failed_},         {"error", error_},  {"sstable_bytes", bytes_}};
+    if (left_ == 0) return done_(json_reply(body));
+    job_ = begin_storage_job(s_, Job::Kind::kCompaction, asked_);
+    s_.jobs->running(job_)->done = asked_ - left_;
+    done_(accepted_reply(body, job_));
   }
 
   const AdminSources& s_;
@@ -264,10 +282,28 @@ class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
   std::string error_;  // of the last that failed
   uint64_t bytes_ = 0;
   bool answered_ = false;
+  std::string job_;  // Empty unless the answer was 202.
 };
 
-void compact(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
-  std::make_shared<FullCompaction>(s, done)->start(replicas);
+// `Work` is Flush or FullCompaction.
+template <class Work>
+Handler storage_work_handler(const AdminSources& s) {
+  return [&s](const CallPointer& call, const AdminDone& done) {
+    const auto wait = wait_of(*call, kWaitLimit, kWaitLimit);
+    if (!wait) return done(wait.error().reply());
+    if (const auto full = s.jobs->refusal()) return done(full->reply());
+    about_replicas(s, [&wait](const AdminSources& sources, const auto& replicas, const auto& answer) {
+      std::make_shared<Work>(sources, answer)->start(replicas, *wait);
+    })(call, done);
+  };
+}
+
+std::vector<Parameter> storage_work_parameters() {
+  std::vector<Parameter> parameters = replica_parameters();
+  parameters.push_back({.name = "wait",
+                        .help = "how long to wait before the answer names a job; at most and by default 8s",
+                        .example = "5s"});
+  return parameters;
 }
 
 }  // namespace
@@ -307,12 +343,12 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
                    .summary = "Writes the memtables of this node's replicas out",
                    .access = Access::kOperator,
                    .runs_on = RunsOn::kRangeLoop,
-                   .parameters = replica_parameters(),
+                   .parameters = storage_work_parameters(),
                    .body = {},
                    .answers = {{200, kJson, "StorageFlush", "What was applied when this was asked lies in SSTables"},
-                               {202, kJson, "StorageFlush", "Not all of it yet; it goes on"},
+                               {202, kJson, "StorageFlush", "Not all of it yet; it goes on as a job"},
                                {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
-                   .run = about_replicas(s, &flush)});
+                   .run = storage_work_handler<Flush>(s)});
   table.push_back(
       {.method = "POST",
        .path = "/v1/storage/compact",
@@ -320,12 +356,12 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
        .summary = "Merges everything that this node's replicas hold into one sorted run each, or one per time window",
        .access = Access::kOperator,
        .runs_on = RunsOn::kRangeLoop,
-       .parameters = replica_parameters(),
+       .parameters = storage_work_parameters(),
        .body = {},
        .answers = {{200, kJson, "StorageCompaction", "It is done"},
-                   {202, kJson, "StorageCompaction", "Not all of it yet; it goes on"},
+                   {202, kJson, "StorageCompaction", "Not all of it yet; it goes on as a job"},
                    {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
-       .run = about_replicas(s, &compact)});
+       .run = storage_work_handler<FullCompaction>(s)});
 }
 
 }  // namespace cairn::server

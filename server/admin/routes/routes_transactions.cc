@@ -74,7 +74,8 @@ json cluster_transactions_json(const AdminSources& s, bool with_keys) {
       facts = s.node->report_of(id).facts.value_or(NodeFacts()).transactions;
     }
     if (facts) {
-      nodes.push_back({{"node", id.value}, {"figures", transactions_json(with_keys, {*facts})}});
+      nodes.push_back(
+          {{"node", id.value}, {"name", peer.record.name}, {"figures", transactions_json(with_keys, {*facts})}});
       counted.push_back(std::move(*facts));
     } else if (peer.record.membership != Membership::kLost) {
       missing.push_back(id.value);

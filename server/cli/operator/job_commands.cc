@@ -25,7 +25,12 @@ Result<void> show_job(const OperatorCall& call) {
   return OperatorCall{call.input, node}.list(job_path(call), fields_view);
 }
 
-// A merge goes on under other ids, and is done when its range is gone.
+// A snapshot leaves no result, and a node of an older version keeps none.
+bool has_result(const AdminClient& node, const std::string& id) {
+  return !id.starts_with("snapshot-") && node.get("/v1/jobs/" + url_text(id)).value_or(json()).contains("reason");
+}
+
+// Waits for a job that leaves no result. A merge goes on under other ids, and is done when its range is gone.
 Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   json first;
   const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };
@@ -56,6 +61,8 @@ Result<void> await_job(const OperatorCall& call) {
     CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));
   } else if (!call.input.has("job")) {
     CAIRN_TRY_VOID(wait_for_jobs(call, node, "a job", [](const json&) { return true; }));
+  } else if (id.contains('@') || id.starts_with("index-") || has_result(node, id)) {
+    CAIRN_TRY_VOID(wait_for_result(call, node, id));
   } else if (id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
     CAIRN_TRY_VOID(await_one_job(call, node, id));
   } else {
@@ -78,16 +85,18 @@ Result<void> take_job_back(const OperatorCall& call) {
 void add_job_commands(CliTable& table) {
   const CliArgument job{"job", "JOB", "its id", true};
   const CliArgument node{"--node", "NODE", "of a snapshot: the node that lists it"};
-  table.insert(
-      table.end(),
-      {{.name = "job", .summary = "look at what is under way, wait for it, and take it back"},
-       operator_command("job list", "list the jobs of the cluster, and the snapshots of a node", {kNodesOption},
-                        [](const OperatorCall& call) { return call.ask_nodes("GET", "/v1/jobs", jobs_view); }),
-       operator_command("job show", "show all about one job", {job, node}, show_job),
-       operator_command("job wait", "wait until a job has ended, or all have",
-                        {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
-       operator_command("job cancel", "take a job back, or learn why it is too late", {job, node, kDryRunOption},
-                        take_job_back)});
+  table.insert(table.end(),
+               {{.name = "job", .summary = "look at what is under way, wait for it, and take it back"},
+                operator_command("job list", "list the jobs of the cluster, and the snapshots of a node",
+                                 {{"--all", "", "also the node's own jobs, and those that have ended"}, kNodesOption},
+                                 [](const OperatorCall& call) {
+                                   return call.ask_nodes("GET", call.with_query("/v1/jobs", {"--all"}), jobs_view);
+                                 }),
+                operator_command("job show", "show all about one job", {job, node}, show_job),
+                operator_command("job wait", "wait until a job has ended, or all have",
+                                 {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
+                operator_command("job cancel", "take a job back, or learn why it is too late",
+                                 {job, node, kDryRunOption}, take_job_back)});
 }
 
 }  // namespace cairn::server

@@ -31,7 +31,8 @@ Result<void> list_nodes(const OperatorCall& call) {
                                             {"FREE", "/facts/disk_free_bytes", size_cell},
                                             {"CLIENTS", "/client_addr"},
                                             {"PEERS", "/peer_addr"},
-                                            {"ADMIN", "/admin_addr"}}));
+                                            {"ADMIN", "/admin_addr"},
+                                            {"NAME", "/name"}}));
 }
 
 Result<void> drain_node(const OperatorCall& call) {
@@ -106,11 +107,11 @@ Result<void> node_slow_commands(const OperatorCall& call) {
 }  // namespace
 
 void add_node_commands(CliTable& table) {
-  const CliArgument node{"node", "NODE", "its id", true};
+  const CliArgument node{"node", "NODE", "its number or name", true};
   table.insert(
       table.end(),
       {{.name = "node", .summary = "look at nodes, drain them and remove them"},
-       operator_command("node list", "list the nodes with their zones, versions and addresses", {}, list_nodes),
+       operator_command("node list", "list the nodes with their names, zones, versions and addresses", {}, list_nodes),
        operator_command("node show", "show all about one node", {node},
                         [](const OperatorCall& call) { return call.list(node_path(call), fields_view); }),
        operator_command("node drain", "take the leaderships from a node until it is resumed",

@@ -6,6 +6,9 @@
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <map>
+#include <ranges>
+#include <set>
 
 #include "base/text.h"
 #include "server/cli/parts/terminal_text.h"
@@ -27,6 +30,45 @@ std::optional<uint64_t> whole_number(std::string_view text) {
 std::string effect_view(const json& grant) {
   return terminal_text((grant.at("dry_run").get<bool>() ? "dry run: " : "") + grant.at("effect").get<std::string>()) +
          "\n";
+}
+
+std::string answer_of_node_text(const json& one, const JsonView& view, bool with_heading) {
+  std::string text =
+      one.contains("answer") ? view(one.at("answer")) : terminal_text(value_cell(one.at("error"))) + "\n";
+  if (!with_heading) return text;
+  const std::string name = one.at("name") == "" ? "" : " (" + terminal_text(value_cell(one.at("name"))) + ")";
+  return fmt::format("node {}{}:{}{}", one.at("node").get<uint64_t>(), name,
+                     std::ranges::count(text, '\n') > 1 ? '\n' : ' ', text);
+}
+
+// Replaces the names of nodes by their numbers. That happens once, so a question and the change behind it mean the same
+// node even if a name goes to another one in between.
+Result<CliInput> with_node_numbers(const std::vector<CliArgument>& arguments, CliInput input,
+                                   const AdminClient& client) {
+  for (const CliArgument& argument : arguments) {
+    const std::string text = input.text(argument.name);
+    if (!argument.value.starts_with("NODE") || !input.has(argument.name)) continue;
+    if (argument.value == "NODE|all" && text == "all") continue;
+    std::vector<std::string> words;
+    if (argument.value == "NODES") {
+      for (const auto word : std::views::split(text, ',')) words.emplace_back(std::string_view(word));
+    } else {
+      words.push_back(text);
+    }
+    for (std::string& word : words) {
+      const Result<uint64_t> number = node_number(client, word);
+      if (number && *number <= kArgumentMax) {
+        word = std::to_string(*number);
+        continue;
+      }
+      if (!number && number.error().code != ErrorCode::kNotFound) return number.error();
+      return Error{ErrorCode::kInvalidArgument,
+                   fmt::format("{} takes a whole number or the name of a node, not '{}'. `cairnd node list` lists them",
+                               argument.name, word)};
+    }
+    input.given[std::string(argument.name)] = {fmt::format("{}", fmt::join(words, ","))};
+  }
+  return input;
 }
 
 }  // namespace
@@ -96,24 +138,29 @@ Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, 
     return {};
   }
   if (chosen != "all" && number("--node") == 0)
-    return Error{ErrorCode::kInvalidArgument, fmt::format("--node takes the id of a node or all, not '{}'", chosen)};
-  CAIRN_TRY(const std::vector<ClusterMember> members, members_of(client, number("--node")));
-  json answers = json::array();
-  std::vector<uint64_t> failed;
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("--node takes the number or name of a node, or all, not '{}'", chosen)};
+  CAIRN_TRY(std::vector<ClusterMember> members, members_of(client, number("--node")));
+  // The asked node passes the requests on, so it comes last. A change of its TLS or its secret could cut that way.
+  std::ranges::stable_partition(members, [](const ClusterMember& one) { return !one.client || one.client->node != 0; });
+  std::map<uint64_t, json> by_node;
+  std::set<uint64_t> failed;
   for (const ClusterMember& member : members) {
     const Result<json> answer = member.client ? work(*member.client) : member.client.error();
     const bool wrong = !answer && member.client && answer.error().code == ErrorCode::kInvalidArgument;
-    if (!answer && (members.size() == 1 || (wrong && answers.size() == failed.size()))) return answer.error();
-    if (!answer) failed.push_back(member.id);
-    answers.push_back(
-        {{"node", member.id}, {answer ? "answer" : "error", answer ? *answer : json(answer.error().message)}});
-    if (input.has("--json")) continue;
-    const std::string text = answer ? view(*answer) : terminal_text(answer.error().message) + "\n";
-    if (chosen == "all") fmt::print("node {}:{}", member.id, std::ranges::count(text, '\n') > 1 ? '\n' : ' ');
-    fmt::print("{}", text);
-    std::fflush(stdout);
+    if (!answer && (members.size() == 1 || (wrong && by_node.size() == failed.size()))) return answer.error();
+    if (!answer) failed.insert(member.id);
+    by_node[member.id] = {{"node", member.id},
+                          {"name", member.name},
+                          {answer ? "answer" : "error", answer ? *answer : json(answer.error().message)}};
   }
-  if (input.has("--json")) show(answers, {});
+  json answers = json::array();
+  for (auto& [id, one] : by_node) answers.push_back(std::move(one));
+  show(answers, [&](const json&) {
+    std::string all;
+    for (const json& one : answers) all += answer_of_node_text(one, view, chosen == "all");
+    return all;
+  });
   if (failed.empty()) return {};
   return Error{ErrorCode::kUnavailable, fmt::format("it has failed on node {}", fmt::join(failed, ", "))};
 }
@@ -137,7 +184,7 @@ std::vector<CliArgument> connection_options() {
 Result<void> check_numbers(const std::vector<CliArgument>& arguments, const CliInput& input) {
   for (const CliArgument& argument : arguments) {
     const std::string_view kind = argument.value;
-    const bool counts = kind == "N" || kind == "NODE" || kind == "RANGE" || kind == "SECONDS";
+    const bool counts = kind == "N" || kind == "RANGE" || kind == "SECONDS";
     if (!counts || !input.has(argument.name) || whole_number(input.text(argument.name))) continue;
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("{} takes a whole number, not '{}'", argument.name, input.text(argument.name))};
@@ -166,7 +213,8 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
     if (has_own_key) of_connection.given.erase("--key");
     CAIRN_TRY(const AdminClient client, AdminClient::of(input.text("--address"), of_connection));
     try {
-      return run({input, client});
+      CAIRN_TRY(const CliInput resolved, with_node_numbers(arguments, input, client));
+      return run({resolved, client});
     } catch (const json::exception&) {
       return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node of this version does"};
     }

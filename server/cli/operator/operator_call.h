@@ -16,7 +16,8 @@ struct OperatorCall {
   const CliInput& input;
   AdminClient client;
 
-  // Returns the value of an argument that help shows as N, NODE, RANGE or SECONDS. Such values have been checked.
+  // Returns the value of an argument that help shows as N, NODE, RANGE or SECONDS. Such values have been checked,
+  // and the name of a node has been replaced by its number.
   uint64_t number(std::string_view name, uint64_t otherwise = 0) const;
   // `path` with a parameter for each of these options that was given: "--dry-run" makes "dry_run=true".
   std::string with_query(std::string path, std::initializer_list<std::string_view> options) const;

@@ -54,7 +54,8 @@ Result<void> list_ranges(const OperatorCall& call) {
                                 {"LEADER", "/leader/node"},
                                 {"NODES", "/replicas", holders_cell},
                                 {"SIZE", "/size_bytes", size_cell},
-                                {"COMMANDS/S", "/commands_per_s"}}));
+                                {"COMMANDS/S", "/commands_per_s"},
+                                {"LEADER-NAME", "/leader/name"}}));
   return {};
 }
 

@@ -12,6 +12,11 @@ namespace {
 
 using nlohmann::json;
 
+// Says which machines the numbers of the lost nodes mean. It is empty if an older node has made the plan.
+std::string lost_nodes_text(const json& plan) {
+  return fmt::format("{}", fmt::join(plan.value("lost", std::vector<std::string>()), "; "));
+}
+
 std::string recovery_view(const json& plan) {
   const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
   const JsonView ranges = table_view(
@@ -20,7 +25,9 @@ std::string recovery_view(const json& plan) {
        {"BOUNDS", "/bounds"},
        {"SURVIVORS", "/survivors", survivors},
        {"NEWEST WRITE HERE", "/applied_here_until_ms", [](const json& ms) { return ms == 0 ? "-" : time_cell(ms); }}});
-  return ranges(plan.at("ranges")) + "\n" + terminal_text(plan.at("effect").get<std::string>()) + "\n";
+  const std::string lost = lost_nodes_text(plan);
+  return ranges(plan.at("ranges")) + "\n" + (lost.empty() ? "" : terminal_text("lost: " + lost) + "\n") +
+         terminal_text(plan.at("effect").get<std::string>()) + "\n";
 }
 
 // Each has agreed to a dry run. One that was told in an earlier run is told again, which does no harm.
@@ -33,14 +40,17 @@ Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const 
         ErrorCode::kUnavailable,
         why + ". Nothing was changed. Where no machine reaches all survivors, run this on each with --only-here"};
   };
-  for (const json& address : plan.at("repeat_at")) {
-    const AdminClient other = call.client.at(address.get<std::string>());
+  for (size_t i = 0; i < plan.at("repeat_at").size(); ++i) {
+    const auto address = plan.at("repeat_at").at(i).get<std::string>();
+    // A node of an older version names only addresses, and does not pass requests on.
+    const AdminClient other = plan.contains("repeat_on")
+                                  ? call.client.through(plan.at("repeat_on").at(i).get<uint64_t>(), address)
+                                  : call.client.at(address);
     const Result<json> there = other.get("/v1/cluster");
     if (!there) return unreached(there.error().message);
     const auto id = there->at("node").get<uint64_t>();
     if (there->at("id") != cluster.at("id") || std::ranges::count(survivors, id, &ClusterMember::id) > 0)
-      return unreached(
-          fmt::format("the admin address {} of a survivor leads to another node from here", other.address));
+      return unreached(fmt::format("the admin address {} of a survivor leads to another node from here", address));
     if (const Result<json> agreed = other.call("POST", path); !agreed)
       return Error{agreed.error().code, fmt::format("node {}: {}", id, agreed.error().message)};
     survivors.push_back({id, other});
@@ -55,8 +65,9 @@ Result<void> recover_cluster(const OperatorCall& call) {
   const bool dry_run = call.input.has("--dry-run");
   if (dry_run || !call.input.has("--json")) call.show(plan, recovery_view);
   if (dry_run) return {};
-  CAIRN_TRY_VOID(call.confirm(fmt::format("the nodes {} are given up for good, and acknowledged writes may be lost",
-                                          call.input.text("--lost"))));
+  const std::string lost = lost_nodes_text(plan);
+  CAIRN_TRY_VOID(call.confirm(fmt::format("the nodes {} are given up for good, and acknowledged writes may be lost{}{}",
+                                          call.input.text("--lost"), lost.empty() ? "" : "; ", lost)));
   for (const ClusterMember& survivor : survivors) {
     if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
       return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",
@@ -80,7 +91,7 @@ Result<void> recover_cluster(const OperatorCall& call) {
 void add_recover_command(CliTable& table) {
   table.push_back(
       operator_command("recover", "go on without a majority that is lost for good; may lose writes",
-                       {{"--lost", "NODES", "ids of the nodes that never come back, as in 2,3", true},
+                       {{"--lost", "NODES", "numbers or names of the nodes that never come back, as in 2,3", true},
                         {"--only-here", "", "tell only the asked node; every survivor then needs the command"},
                         kDryRunOption,
                         kYesOption,

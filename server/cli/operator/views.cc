@@ -84,6 +84,8 @@ std::string jobs_view(const json& jobs) {
   };
   const auto what = [](const json& job) {
     const json& blocked_by = job.at("blocked_by");
+    if (const json reason = job.value("reason", json()); !reason.is_null())
+      return value_cell(job.at("text")) + "; " + value_cell(reason);
     return value_cell(job.at("text")) + (blocked_by.empty() ? "" : "; " + value_cell(blocked_by.front()));
   };
   return table_view({{"JOB", "/id"}, {"STATE", "/state"}, {"PROGRESS", "/progress", progress}, {"WHAT", "", what}},
@@ -104,7 +106,8 @@ std::string events_view(const json& answer) {
                                          {"TERM", "/term"},
                                          {"LAST", "/last"},
                                          {"COMMIT", "/commit"},
-                                         {"APPLIED", "/applied"}});
+                                         {"APPLIED", "/applied"},
+                                         {"NAME", "/name"}});
   const JsonView timeline = table_view(
       {{"TIME", "/time_ms", time_cell}, {"NODE", "/node"}, {"KIND", "/kind"}, {"EVENT", "/text"}}, "no events");
   return terminal_text(head) + "\n\n" + positions(answer.at("replicas")) + "\n" + timeline(events);

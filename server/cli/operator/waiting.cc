@@ -29,6 +29,14 @@ WorkLeft work_of(const json& job) {
           progress.at("unit").get<std::string>(), blocked_by.empty() ? "" : blocked_by.front().get<std::string>()};
 }
 
+// Returns what is left of a job, nothing if it has succeeded, and an error if it has failed or was cancelled.
+Result<std::optional<WorkLeft>> work_or_result(const json& job) {
+  const json& state = job.at("state");
+  if (state == "failed" || state == "cancelled")
+    return Error{ErrorCode::kUnsupported, "it was not carried out: " + value_cell(job.at("reason"))};
+  return state == "done" ? std::nullopt : std::optional(work_of(job));
+}
+
 // Only the two ends of a snapshot know how far it is.
 class SnapshotWatch {
  public:
@@ -137,6 +145,16 @@ Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::s
   return {};
 }
 
+Result<void> wait_for_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
+  SnapshotWatch snapshot(node);
+  return wait_for_work(call, id, [&]() -> Result<std::optional<WorkLeft>> {
+    CAIRN_TRY(const json job, node.get("/v1/jobs/" + url_text(id)));
+    const bool may_copy = job.at("kind") == "move" || job.at("kind") == "merge";
+    if (const auto copying = may_copy ? snapshot.look(job) : std::nullopt) return copying;
+    return work_or_result(job);
+  });
+}
+
 Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   json job;
   CAIRN_TRY_VOID(wait_for_work(call, id, [&]() -> Result<std::optional<WorkLeft>> {
@@ -168,7 +186,7 @@ Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& 
     }
     if (!job) return job.error();
     seen = true;
-    return job->at("state") == "done" ? std::nullopt : std::optional(work_of(*job));
+    return work_or_result(*job);
   });
 }
 
@@ -177,7 +195,8 @@ Result<AdminClient> other_than(const AdminClient& asked, uint64_t node) {
   if (cluster.at("node") != node) return asked;
   CAIRN_TRY(const std::vector<ClusterMember> members, members_of(asked));
   for (const ClusterMember& member : members) {
-    if (member.id != node && member.client) return member.client;
+    if (member.id == node || !member.client) continue;
+    if (Result<AdminClient> direct = member.client->dialled()) return direct;  // The asked node is about to stop.
   }
   return asked;
 }

@@ -68,12 +68,7 @@ std::string with_ended(const Feed& before, uint32_t level) {
 }
 
 std::string objection_to_feed(const Directory& directory, KeyspaceId source, const Feed& feed) {
-  constexpr uint32_t kNoChanges = kOnKeyspaceChannel | kOnEventChannel | kNewKeyEvent | kKeyMissEvent;
-  if (std::max(feed.stream.size(), feed.prefix.size()) > kFeedNameBytesMax)
-    return fmt::format("the stream and the prefix of a feed have at most {} bytes", kFeedNameBytesMax);
-  if (feed.classes == 0 || (feed.classes & kNoChanges) != 0)
-    return "the events of a feed are some of the classes g$lshzxetd, or A for all; K, E, m and n are none";
-  if (feed.keep_ms < kKeptMsMin || feed.keep_ms > kKeptMsMax) return "a feed keeps its entries for 1s to 100y";
+  if (const auto mistake = mistake_in_feed(feed)) return mistake->text;
   if (consensus::is_convergent(source)) return "a feed needs one leader: the consensus quorum and sites have no events";
   if (has_retention(source)) return "a keyspace with a retention has no feed, because its samples go without an event";
   if (directory.import_of(source) != 0) return "a keyspace that follows an import or a restore cannot get a feed";
@@ -90,6 +85,21 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
   return rival.empty() ? "" : fmt::format("the feed of {} has the stream {}", rival, sharding::quoted(feed.stream));
 }
 }  // namespace
+
+std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed) {
+  constexpr uint32_t kNoChanges = kOnKeyspaceChannel | kOnEventChannel | kNewKeyEvent | kKeyMissEvent;
+  if (std::max(feed.stream.size(), feed.prefix.size()) > kFeedNameBytesMax) {
+    return KeyspaceMistake{feed.stream.size() > kFeedNameBytesMax ? "feed.stream" : "feed.prefix",
+                           fmt::format("the stream and the prefix of a feed have at most {} bytes", kFeedNameBytesMax)};
+  }
+  if (feed.classes == 0 || (feed.classes & kNoChanges) != 0) {
+    return KeyspaceMistake{
+        "feed.events", "the events of a feed are some of the classes g$lshzxetd, or A for all; K, E, m and n are none"};
+  }
+  if (feed.keep_ms < kKeptMsMin || feed.keep_ms > kKeptMsMax)
+    return KeyspaceMistake{"feed.keep", "a feed keeps its entries for 1s to 100y"};
+  return std::nullopt;
+}
 
 Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts) {
   const auto refuse = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };

@@ -5,10 +5,15 @@
 #include <string>
 
 #include "base/result.h"
+#include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/wire/requests.h"
 
 namespace cairn::server {
+
+struct Feed;
+
+std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed);  // Checks only what does not depend on the cluster.
 
 inline constexpr size_t kFeedNameBytesMax = 256;  // The limit holds for the key of the stream, and for the prefix.
 

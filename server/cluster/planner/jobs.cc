@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <array>
 
+#include "base/assert.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
 
@@ -16,28 +18,9 @@ Job with_state(Job job) {
   return job;
 }
 
-Job job_of_order(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
-  return with_state({.id = job_id(row.id, row.serial),
-                     .kind = row.order.kind == sharding::RangeOrder::Kind::kSplit ? Job::Kind::kSplit
-                             : row.order.other.value != 0                         ? Job::Kind::kMerge
-                                                                                  : Job::Kind::kMove,
-                     .text = row.decision.text,
-                     .range = row.id,
-                     .node = row.joining.empty() ? NodeId{} : row.joining.front().first,
-                     .serial = row.serial,
-                     .blocked_by = hindrances(row, facts)});
-}
-
-Job job_of_leaving(const NodeRecord& node, const PlannerFacts& facts) {
-  const bool gone = node.membership == Membership::kGone;
-  Job job{.id = fmt::format("decommission-{}", node.id.value),
-          .kind = Job::Kind::kDecommission,
-          .state = gone ? Job::State::kDone : Job::State::kRunning,
-          .text = fmt::format("node {} {} the cluster", node.id.value, gone ? "has left" : "leaves"),
-          .node = node.id,
-          .done = node.leaves_with,
-          .total = node.leaves_with};
-  if (gone) return job;
+Job progress_of_leaving(const NodeRecord& node, const PlannerFacts& facts) {
+  Job job = job_of_leaving(node);
+  if (job.has_ended()) return job;
   const auto held = static_cast<uint64_t>(std::ranges::count_if(
       facts.directory->ranges(), [&](const auto& range) { return range.second.replica_on(node.id).value != 0; }));
   job.total = std::max(held, node.leaves_with);
@@ -72,20 +55,70 @@ Job job_of_recovery(const PlannerFacts& facts) {
   return with_state(std::move(job));
 }
 
+Job job_of_ended_backup(const BackupCatalog::Ended& ended) {
+  BackupJob described;
+  described.serial = ended.serial;
+  described.order = ended.order;
+  Job job{.id = described.id(),
+          .kind = Job::Kind::kBackup,
+          .text = ended.good ? ended.text : described.text(),
+          .serial = ended.serial,
+          .done = ended.bytes,
+          .total = ended.bytes};
+  const Job::State failure = ended.text.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed;
+  ended.good ? job.end(Job::State::kDone) : job.end(failure, ended.text);
+  return job;
+}
+
 }  // namespace
 
+void Job::end(State result, std::string why) {
+  state = result;
+  CAIRN_ASSERT(has_ended());
+  reason = std::move(why);
+  blocked_by.clear();
+  if (result == State::kDone) done = total;
+}
+
+Job job_of_order(const sharding::RangeDescriptor& row) {
+  return {.id = job_id(row.id, row.serial),
+          .kind = row.order.kind == sharding::RangeOrder::Kind::kSplit ? Job::Kind::kSplit
+                  : row.order.other.value != 0                         ? Job::Kind::kMerge
+                                                                       : Job::Kind::kMove,
+          .text = row.decision.text,
+          .range = row.id,
+          .node = row.joining.empty() ? NodeId{} : row.joining.front().first,
+          .serial = row.serial};
+}
+
+Job job_of_leaving(const NodeRecord& node) {
+  const bool gone = node.membership == Membership::kGone;
+  return {.id = decommission_id(node.id),
+          .kind = Job::Kind::kDecommission,
+          .state = gone ? Job::State::kDone : Job::State::kRunning,
+          .text = fmt::format("node {}{} {} the cluster", node.id.value,
+                              node.name.empty() ? "" : " (" + node.name + ")", gone ? "has left" : "leaves"),
+          .node = node.id,
+          .done = gone ? node.leaves_with : 0,
+          .total = node.leaves_with};
+}
+
 std::string_view to_string(Job::Kind kind) {
-  constexpr std::array kNames{"recovery",      "decommission",     "move",  "split", "merge",
-                              "snapshot_send", "snapshot_receive", "index", "backup"};
+  constexpr std::array kNames{"recovery",      "decommission",     "move",         "split",  "merge",
+                              "snapshot_send", "snapshot_receive", "index",        "backup", "transfer",
+                              "drain",         "resume",           "cancellation", "scrub",  "flush",
+                              "compaction",    "keyspace_deletion"};
   return kNames.at(static_cast<size_t>(kind));
 }
 
 std::string_view to_string(Job::State state) {
-  constexpr std::array kNames{"running", "queued", "blocked", "done"};
+  constexpr std::array kNames{"running", "queued", "blocked", "done", "failed", "cancelled"};
   return kNames.at(static_cast<size_t>(state));
 }
 
 std::string job_id(RangeId range, uint64_t serial) { return fmt::format("range-{}-{}", range.value, serial); }
+
+std::string decommission_id(NodeId node) { return fmt::format("decommission-{}", node.value); }
 
 std::string taken_back_mark(std::string_view job) { return fmt::format(" ({} is taken back)", job); }
 
@@ -94,9 +127,14 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   std::vector<Job> jobs;
   if (recovers) jobs.push_back(job_of_recovery(facts));
   for (const auto& [id, record] : directory.all_nodes()) {
-    if (record.leaves()) jobs.push_back(job_of_leaving(record, facts));
+    if (record.leaves()) jobs.push_back(progress_of_leaving(record, facts));
   }
-  for (const RangeId range : directory.with_orders()) jobs.push_back(job_of_order(*directory.find_range(range), facts));
+  for (const RangeId range : directory.with_orders()) {
+    const sharding::RangeDescriptor& row = *directory.find_range(range);
+    Job job = job_of_order(row);
+    job.blocked_by = hindrances(row, facts);
+    jobs.push_back(with_state(std::move(job)));
+  }
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent < IndexRecord::kBuilt || !index.failure.empty())
@@ -106,21 +144,50 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   return jobs;
 }
 
+std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& given_up) {
+  std::vector<Job> jobs;
+  for (const auto& [keyspace, known] : directory.all_indexes()) {
+    for (const IndexRecord::Index& index : known.record.indexes) {
+      if (index.percent < IndexRecord::kBuilt || !index.failure.empty()) continue;
+      jobs.emplace_back(job_of_index(keyspace, index, directory)).end(Job::State::kDone);
+    }
+  }
+  if (!given_up.empty() && directory.cluster() && std::ranges::includes(directory.cluster()->given_up, given_up)) {
+    jobs.push_back(
+        {.id = "recovery", .kind = Job::Kind::kRecovery, .text = "the cluster goes on without the lost nodes"});
+    jobs.back().end(Job::State::kDone);
+  }
+  const BackupCatalog catalog = BackupCatalog::of(directory);
+  for (const BackupCatalog::Ended& ended : catalog.ended) jobs.push_back(job_of_ended_backup(ended));
+  return jobs;
+}
+
 Result<Request> cancellation(const Job& job) {
-  if (job.kind == Job::Kind::kRecovery) {
-    return Error{ErrorCode::kInvalidArgument,
-                 "it is too late: this node has given the lost nodes up for good, and its ranges may have gone on "
-                 "without them. `cairnd recover` ends the recovery"};
+  const auto refuse = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
+  if (job.kind == Job::Kind::kDecommission && job.state == Job::State::kDone) {
+    return refuse(fmt::format("it is too late: node {} has left. Its machine can join again with an empty directory",
+                              job.node.value));
   }
-  if (job.state == Job::State::kDone) {
-    return Error{ErrorCode::kInvalidArgument,
-                 fmt::format("it is too late: node {} has left. Its machine can join again with an empty directory",
-                             job.node.value)};
+  if (job.has_ended()) return refuse("it is too late: that job has ended");
+  switch (job.kind) {
+    case Job::Kind::kRecovery:
+      return refuse(
+          "it is too late: this node has given the lost nodes up for good, and its ranges may have gone on "
+          "without them. `cairnd recover` ends the recovery");
+    case Job::Kind::kIndex:
+      return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};
+    case Job::Kind::kDecommission:
+    case Job::Kind::kDrain: return Request{.kind = Request::Kind::kResume, .node = job.node};
+    case Job::Kind::kMove:
+    case Job::Kind::kSplit:
+    case Job::Kind::kMerge:
+      if (job.serial == 0) return refuse("this node has not seen the order yet; repeat the request");
+      return Request{.kind = Request::Kind::kMove, .range = job.range, .serial = job.serial};
+    case Job::Kind::kTransfer: return refuse("a transfer cannot be cancelled; transfer the range back instead");
+    case Job::Kind::kKeyspaceDeletion:
+      return refuse(fmt::format("the deletion waits for the job backup-{}; cancel that job instead", job.serial));
+    default: return refuse(fmt::format("a job of the kind {} cannot be cancelled", to_string(job.kind)));
   }
-  if (job.kind == Job::Kind::kIndex)
-    return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};
-  if (job.kind == Job::Kind::kDecommission) return Request{.kind = Request::Kind::kResume, .node = job.node};
-  return Request{.kind = Request::Kind::kMove, .range = job.range, .serial = job.serial};
 }
 
 }  // namespace cairn::server

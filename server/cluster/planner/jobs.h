@@ -2,16 +2,23 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
 #include "server/cluster/wire/requests.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 
+class Directory;
+struct NodeRecord;
 struct PlannerFacts;
+
+// The backup catalog stores this text, and it is the only mark of a cancelled backup job, so it must not change.
+inline constexpr std::string_view kCancelledReason = "it was cancelled";
 
 struct Job {
   enum class Kind : uint8_t {
@@ -23,9 +30,18 @@ struct Job {
     kSnapshotSend,
     kSnapshotReceive,
     kIndex,
-    kBackup
+    kBackup,
+    // The node that has accepted one of the following jobs is the only one that knows it.
+    kTransfer,
+    kDrain,
+    kResume,
+    kCancellation,
+    kScrub,
+    kFlush,
+    kCompaction,
+    kKeyspaceDeletion
   };
-  enum class State : uint8_t { kRunning, kQueued, kBlocked, kDone };
+  enum class State : uint8_t { kRunning, kQueued, kBlocked, kDone, kFailed, kCancelled };
   std::string id;
   Kind kind = Kind::kMove;
   State state = State::kRunning;
@@ -37,8 +53,11 @@ struct Job {
   uint64_t done = 0, total = 1;  // Progress: bytes of a snapshot or backup, percent of an index, otherwise ranges.
   std::vector<std::string> blocked_by = {};
   KeyspaceId keyspace = {};  // Only the job of an index has a keyspace.
+  std::string reason = {};   // Why the job has failed or was cancelled.
 
-  bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup; }
+  bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup || kind == Kind::kScrub; }
+  bool has_ended() const { return state >= State::kDone; }
+  void end(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
 std::string_view to_string(Job::Kind kind);
@@ -46,14 +65,23 @@ std::string_view to_string(Job::State state);
 
 // The id of the job for the range's move, split or merge with this serial number.
 std::string job_id(RangeId range, uint64_t serial);
+std::string decommission_id(NodeId node);
 // Returns the suffix for the description of a planned move that replaces, and so cancels, the given job.
 std::string taken_back_mark(std::string_view job);
+
+// These describe a job that runs, without its progress and without what blocks it.
+Job job_of_order(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
+Job job_of_leaving(const NodeRecord& node);
 
 // Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
 // that are being built.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 
-// The request to the leader of the system range that cancels a job of cluster_jobs(). An error says why it is too late.
+// Lists the other results that the directory holds: the last jobs on backups, the indexes that are built, and the
+// recovery, if this node has given up the nodes in `given_up` and the cluster has followed.
+std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& given_up);
+
+// The request to the leader of the system range that cancels a job. An error says why no request does.
 Result<Request> cancellation(const Job& job);
 
 }  // namespace cairn::server

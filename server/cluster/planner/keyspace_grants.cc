@@ -37,6 +37,15 @@ uint32_t id_bits_of(Sharding sharding) {
   return 0;
 }
 
+Result<void> check_rebalancing(Sharding kind, std::optional<sharding::Rebalancing> policy) {
+  using sharding::Rebalancing;
+  if (kind == Sharding::kWhole && policy.value_or(Rebalancing::kFixed) != Rebalancing::kFixed)
+    return objection("a keyspace with the sharding whole has one range");
+  if (kind == Sharding::kRange && policy == Rebalancing::kProportional)
+    return objection("the ring of proportional places slots, and an ordered keyspace has none");
+  return {};
+}
+
 // Gives new ranges to the nodes that have the fewest of their keyspace, and then the fewest of all.
 class NewPlaces {
  public:
@@ -98,9 +107,7 @@ class KeyspaceGrant {
         edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
-    CAIRN_TRY_VOID(check_keyspace_name(wanted_.name));
-    if (wanted_.name == "system" || wanted_.name == kCursorsName)
-      return objection("the name {} is reserved", wanted_.name);
+    if (const auto mistake = mistake_in_shape(wanted_)) return objection("{}", mistake->text);
     if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
     if (directory_.keyspaces().size() > kKeyspacesMax)
       return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
@@ -111,8 +118,6 @@ class KeyspaceGrant {
     if (compound && directory_.level() < kCompoundShardingLevel)
       return objection("the sharding compound needs level {}; docs/operating/upgrading.md tells when the level rises",
                        kCompoundShardingLevel);
-    if (wanted_.ranges > (hash ? kNewRangesMax : 1))
-      return objection("it can begin with at most {} ranges", hash ? kNewRangesMax : 1);
     const consensus::Protocol protocol = wanted_.replication.protocol;
     // Only a number that somebody has named is a floor.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
@@ -214,11 +219,7 @@ class KeyspaceGrant {
 
   // What may change during the life of a keyspace.
   Result<void> choose(KeyspaceId id, KeyspaceRecord& record) const {
-    using sharding::Rebalancing;
-    if (record.sharding == Sharding::kWhole && wanted_.rebalancing.value_or(Rebalancing::kFixed) != Rebalancing::kFixed)
-      return objection("a keyspace with the sharding whole has one range");
-    if (record.sharding == Sharding::kRange && wanted_.rebalancing == Rebalancing::kProportional)
-      return objection("the ring of proportional places slots, and an ordered keyspace has none");
+    CAIRN_TRY_VOID(check_rebalancing(record.sharding, wanted_.rebalancing));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
     record.rebalancing = wanted_.rebalancing;
@@ -259,8 +260,7 @@ class KeyspaceGrant {
 
   // A new prefix may refine the active rules of other keyspaces, and overlaps with nothing else.
   Result<KeyspaceId> giver_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
-    if (prefix.empty() || prefix.size() > kPrefixBytesMax)
-      return objection("a prefix has 1 to {} bytes", kPrefixBytesMax);
+    CAIRN_TRY_VOID(check_prefix(prefix));
     if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
     std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
     all[id] = own;
@@ -335,6 +335,25 @@ Result<void> check_keyspace_name(std::string_view name) {
   if (!name.empty() && name.size() <= kNameBytesMax && name.find_first_not_of(kLetters) == std::string_view::npos)
     return {};
   return objection("the name of a keyspace has 1 to {} letters, digits, hyphens and underscores", kNameBytesMax);
+}
+
+Result<void> check_prefix(std::string_view prefix) {
+  if (prefix.empty() || prefix.size() > kPrefixBytesMax)
+    return objection("a prefix has 1 to {} bytes", kPrefixBytesMax);
+  return {};
+}
+
+std::optional<KeyspaceMistake> mistake_in_shape(const KeyspaceRecord& wanted) {
+  if (const Result<void> good = check_keyspace_name(wanted.name); !good)
+    return KeyspaceMistake{"name", good.error().message};
+  if (wanted.name == "system" || wanted.name == kCursorsName)
+    return KeyspaceMistake{"name", fmt::format("the name {} is reserved", wanted.name)};
+  const bool has_slots = wanted.sharding == Sharding::kHash || wanted.sharding == Sharding::kCompound;
+  if (const uint32_t most = has_slots ? kNewRangesMax : 1; wanted.ranges > most)
+    return KeyspaceMistake{"ranges", fmt::format("it can begin with at most {} ranges", most)};
+  if (const Result<void> good = check_rebalancing(wanted.sharding, wanted.rebalancing); !good)
+    return KeyspaceMistake{"rebalancing", good.error().message};
+  return std::nullopt;
 }
 
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts) {

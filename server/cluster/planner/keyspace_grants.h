@@ -22,6 +22,14 @@ inline constexpr uint32_t kNewRangesMax = 1024;
 
 Result<void> check_keyspace_name(std::string_view name);  // Checks only the form of the name, not whether it is free.
 
+// A choice that no cluster accepts. `field` is its name in the admin API.
+struct KeyspaceMistake {
+  std::string field, text;
+};
+// Checks the name and the sharding of a new keyspace, and the choices that depend on the sharding.
+std::optional<KeyspaceMistake> mistake_in_shape(const KeyspaceRecord& wanted);
+Result<void> check_prefix(std::string_view prefix);  // Checks only the length.
+
 // As grant(), for the requests that name a keyspace.
 Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
 // Changes the size limit of a keyspace, also of `default`, and nothing else (Request::Kind::kLimitKeyspace).

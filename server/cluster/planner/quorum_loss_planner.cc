@@ -211,6 +211,7 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
           "with --join and that of this node",
           id.value, record.addresses.peer));
     found.others.push_back(record.addresses.admin);
+    found.other_nodes.push_back(id);
   }
   std::vector<NodeId> voters;
   for (const consensus::Member& voter : facts.group0->configuration.voters) voters.push_back(voter.node);

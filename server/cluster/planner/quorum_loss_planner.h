@@ -39,6 +39,7 @@ struct Losses {
   // The ranges that can no longer elect a leader or accept writes, the system range first.
   std::vector<RangeLoss> ranges;
   std::vector<std::string> others;  // The admin addresses of the other survivors.
+  std::vector<NodeId> other_nodes;  // The same nodes, in the same order.
 };
 // Works out what declaring these nodes lost for good would cost. An error says why that is not allowed.
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts);

@@ -1,0 +1,231 @@
+// Lists, follows and cancels jobs, through any node.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+
+#include "server/admin/jobs/granted_jobs.h"
+#include "server/admin/jobs/job_lookup.h"
+#include "server/admin/local_jobs.h"
+#include "server/admin/node_names.h"
+#include "server/node/node_admin.h"
+#include "server/resp/messages.h"
+
+namespace cairn::server {
+namespace {
+
+using nlohmann::json;
+
+constexpr Duration kJobWaitMax = 60 * kSecond;
+constexpr Duration kFirstJobPause = 5 * kMillisecond, kLongestJobPause = 250 * kMillisecond;
+constexpr size_t kJobWaitersMax = 32;  // Each holds a connection, and half of those stay free for other requests.
+
+json job_json(const Directory& directory, const Job& job) {
+  return {{"id", job.id},
+          {"kind", to_string(job.kind)},
+          {"state", to_string(job.state)},
+          {"range", job.range.value},
+          {"node", job.node.value},
+          {"node_name", node_name(directory, job.node)},
+          {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.counts_bytes() ? "bytes" : "ranges"}}},
+          {"text", job.text},
+          {"reason", job.reason.empty() ? json(nullptr) : json(job.reason)},
+          {"blocked_by", job.blocked_by}};
+}
+
+bool is_flag_set(const RouteCall& call, std::string_view name) {
+  return call.text(name) != nullptr && *call.text(name) == "true";
+}
+
+AdminReply list_jobs(const AdminSources& s, bool all) {
+  json list = json::array();
+  for (const Job& job : all ? known_jobs(s) : s.node->jobs()) {
+    if (all || !job.has_ended()) list.push_back(job_json(s.node->directory(), job));
+  }
+  return json_reply(list);
+}
+
+AdminReply no_job() {
+  return Problem{.status = 404,
+                 .detail = "no such job is known",
+                 .hint =
+                     "Nodes keep only the newest results, and most of them only until they restart. /v1/jobs lists "
+                     "what is under way.",
+                 .field = "id"}
+      .reply();
+}
+
+// Returns the node that a request for this job must go to, unless it is this one or the request has come from another.
+std::optional<NodeId> remote_owner(const AdminSources& s, const RouteCall& call) {
+  const std::optional<NodeId> owner = owner_of_job(*call.text("id"));
+  return owner == s.node->identity().node || is_flag_set(call, "local") ? std::nullopt : owner;
+}
+
+// Makes the request for another node. With `local` that node passes it on no further.
+AdminRequest request_for_other_node(const RouteCall& call, std::string_view query) {
+  AdminRequest request = call.request;
+  if (request.method == "HEAD") request.method = "GET";
+  request.target = fmt::format("/v1/jobs/{}?local=true&{}", percent_encode(*call.text("id")), query);
+  request.body.clear();
+  return request;
+}
+
+// Answers one request for a job, as soon as the job has ended or the deadline has passed.
+class JobQuery : public std::enable_shared_from_this<JobQuery> {
+ public:
+  JobQuery(const AdminSources& sources, CallPointer call, Duration wait, AdminDone done)
+      : s_(sources), call_(std::move(call)), deadline_(sources.node->now() + wait), done_(std::move(done)) {}
+
+  void look() {
+    const std::string& id = *call_->text("id");
+    const std::optional<Job> job = find_job(s_, id);
+    if (!job) {
+      if (const auto owner = remote_owner(s_, *call_)) return s_.forward(*owner, passed_on(), done_);
+      return is_known_cluster_wide(id) && !is_flag_set(*call_, "local") ? ask_other_nodes() : done_(no_job());
+    }
+    if (job->has_ended() || time_left() == 0 || (s_.stopping && s_.stopping()))
+      return done_(json_reply(job_json(s_.node->directory(), *job)));
+    pause_ = std::min(2 * pause_, kLongestJobPause);
+    s_.range_executor->run_after(std::min(pause_, time_left()), [self = shared_from_this()] { self->look(); });
+  }
+
+ private:
+  Duration time_left() const { return deadline_ - std::min(deadline_, s_.node->now()); }
+  AdminRequest passed_on() const {
+    return request_for_other_node(*call_, fmt::format("wait={}ms", time_left() / kMillisecond));
+  }
+
+  // The first node that knows the job gives the answer.
+  void ask_other_nodes() {
+    unanswered_ = 1;
+    for (const PeerView& peer : s_.node->peers()) {
+      if (!peer.reachable || peer.record.id == s_.node->identity().node) continue;
+      ++unanswered_;
+      s_.forward(peer.record.id, passed_on(), [self = shared_from_this()](AdminReply reply) {
+        self->s_.range_executor->post([self, reply = std::move(reply)] { self->take(reply); });
+      });
+    }
+    take(no_job());
+  }
+
+  void take(const AdminReply& reply) {
+    --unanswered_;
+    if (done_ && (reply.status == 200 || unanswered_ == 0))
+      std::exchange(done_, nullptr)(reply.status == 200 ? AdminReply{.body = reply.body} : no_job());
+  }
+
+  const AdminSources& s_;
+  const CallPointer call_;
+  const Instant deadline_;
+  AdminDone done_;
+  Duration pause_ = kFirstJobPause;
+  size_t unanswered_ = 0;
+};
+
+void get_job(const AdminSources& s, const std::shared_ptr<std::atomic<size_t>>& waiters, const CallPointer& call,
+             const AdminDone& done) {
+  const auto wait = wait_of(*call, 0, kJobWaitMax);
+  if (!wait) return done(wait.error().reply());
+  const bool is_full = *waiters >= kJobWaitersMax;
+  // A node that asks several others would take a refusal for "not known here", so it gets the present state instead.
+  if (*wait == 0 || (is_full && is_flag_set(*call, "local")))
+    return std::make_shared<JobQuery>(s, call, 0, done)->look();
+  if (is_full) {
+    AdminReply refusal =
+        Problem{.status = 503,
+                .detail = fmt::format("{} requests wait for jobs at this node already", kJobWaitersMax),
+                .hint = "Repeat the request later, or without `wait`.",
+                .field = "wait"}
+            .reply();
+    refusal.headers.emplace_back("Retry-After", "1");
+    return done(std::move(refusal));
+  }
+  ++*waiters;
+  std::make_shared<JobQuery>(s, call, *wait, [waiters, done](AdminReply reply) {
+    --*waiters;
+    done(std::move(reply));
+  })->look();
+}
+
+// Answers a cancellation that leaves nothing to wait for. `reply` is as in grants.h.
+void answer_cancellation(const AdminSources& s, std::string_view reply, bool dry_run, const AdminDone& done) {
+  if (dry_run || !reply.starts_with('+')) return done(grant_of(reply, "/v1/jobs"));
+  const std::string effect(first_line_of(reply));
+  const std::string job = s.jobs->record_done({.id = {}, .kind = Job::Kind::kCancellation, .text = effect});
+  done(accepted_reply({{"dry_run", false}, {"effect", effect}}, job));
+}
+
+void cancel_scrub_job(const AdminSources& s, const Job& job, bool dry_run, const AdminDone& done) {
+  const bool runs = s.node->scrub_status().state == storage::ScrubStatus::State::kRunning;
+  if (!runs) return done(Problem{.status = 409, .detail = "it is too late: the scrub has ended"}.reply());
+  if (!dry_run && s.node->cancel_scrub()) s.jobs->end(job.id, Job::State::kCancelled, std::string(kCancelledReason));
+  answer_cancellation(s, "+the scrub ends\r\n", dry_run, done);
+}
+
+void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
+  const bool dry_run = is_dry_run(call);
+  const std::optional<Job> job = find_job(s, *call.text("id"));
+  if (!job) {
+    const std::optional<NodeId> owner = remote_owner(s, call);
+    if (!owner) return done(no_job());
+    return s.forward(*owner, request_for_other_node(call, fmt::format("dry_run={}", dry_run)), done);
+  }
+  if (job->kind == Job::Kind::kScrub && !job->has_ended()) return cancel_scrub_job(s, *job, dry_run, done);
+  const Result<Request> request = cancellation(*job);
+  if (request && request->kind != Request::Kind::kDropIndex) return request_as_job(s, *request, dry_run, done);
+  s.node->cancel(*job, dry_run,
+                 [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });
+}
+
+}  // namespace
+
+void add_job_routes(RouteTable& table, const AdminSources& sources) {
+  const auto flag = [](std::string_view name, std::string_view help) {
+    return Parameter{
+        .name = name, .kind = ParameterKind::kChoice, .help = help, .example = "true", .choices = "true|false"};
+  };
+  const Parameter id{.name = "id", .help = "id of the job", .example = "range-99-1"};
+  const Parameter local = flag("local", "true: the node asks no other node about a job that it does not know");
+  const Answer unknown{404, kProblemJson, "Problem", "It never was, or its result is no longer kept"};
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/jobs",
+       .id = "listJobs",
+       .summary = "What is under way: decommissions, moves, splits and merges, and the snapshots of this node",
+       .access = Access::kViewer,
+       .parameters = {flag("all", "true: also this node's own jobs, such as scrubs, and the jobs that have ended")},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Job"}})",
+                    "Running and queued ones; with `all`, the others follow"}},
+       .run = [&sources](const CallPointer& call, const AdminDone& done) {
+         done(list_jobs(sources, is_flag_set(*call, "all")));
+       }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/jobs/{id}",
+       .id = "getJob",
+       .summary = "One job, with its result once it has ended",
+       .access = Access::kViewer,
+       .parameters = {id,
+                      {.name = "wait", .help = "how long to wait for the job's end, at most 60s", .example = "30s"},
+                      local},
+       .body = {},
+       .answers = {{200, kJson, "Job", "The job; it may still run when the wait is over"}, unknown},
+       .run = [&sources, waiters = std::make_shared<std::atomic<size_t>>(0)](
+                  const CallPointer& call, const AdminDone& done) { get_job(sources, waiters, call, done); }});
+  table.push_back(
+      {.method = "DELETE",
+       .path = "/v1/jobs/{id}",
+       .id = "cancelJob",
+       .summary = "Takes a job back, or says why it is too late",
+       .access = Access::kOperator,
+       .parameters = {id, dry_run_parameter(), local},
+       .body = {},
+       .answers = {{200, kJson, "Grant", "What would happen"},
+                   {202, kJson, "Grant", "What happens now; `job` is the cancellation, such as the move back"},
+                   unknown,
+                   {409, kProblemJson, "Problem", "It cannot be taken back, and why"}},
+       .run = [&sources](const CallPointer& call, const AdminDone& done) { cancel_job(sources, *call, done); }});
+}
+
+}  // namespace cairn::server
