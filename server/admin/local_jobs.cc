@@ -64,7 +64,7 @@ AdminReply accepted_reply(nlohmann::json body, const std::string& job) {
   return reply;
 }
 
-std::expected<Duration, Problem> wait_of(const RouteCall& call, Duration otherwise, Duration longest) {
+std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration otherwise, Duration longest) {
   const std::string* text = call.text("wait");
   if (text == nullptr) return otherwise;
   const std::optional<uint64_t> ms = parse_long_duration(*text);

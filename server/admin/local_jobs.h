@@ -43,6 +43,6 @@ class LocalJobs {
 AdminReply accepted_reply(nlohmann::json body, const std::string& job);
 
 // Returns the query parameter `wait` in nanoseconds, or `otherwise` if it is absent.
-std::expected<Duration, Problem> wait_of(const RouteCall& call, Duration otherwise, Duration longest);
+std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration otherwise, Duration longest);
 
 }  // namespace cairn::server

@@ -124,7 +124,7 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
 
 void get_job(const AdminSources& s, const std::shared_ptr<std::atomic<size_t>>& waiters, const CallPointer& call,
              const AdminDone& done) {
-  const auto wait = wait_of(*call, 0, kJobWaitMax);
+  const auto wait = requested_wait(*call, 0, kJobWaitMax);
   if (!wait) return done(wait.error().reply());
   const bool is_full = *waiters >= kJobWaitersMax;
   // A node that asks several others would take a refusal for "not known here", so it gets the present state instead.

@@ -289,7 +289,7 @@ class FullCompaction : public std::enable_shared_from_this<FullCompaction> {
 template <class Work>
 Handler storage_work_handler(const AdminSources& s) {
   return [&s](const CallPointer& call, const AdminDone& done) {
-    const auto wait = wait_of(*call, kWaitLimit, kWaitLimit);
+    const auto wait = requested_wait(*call, kWaitLimit, kWaitLimit);
     if (!wait) return done(wait.error().reply());
     if (const auto full = s.jobs->refusal()) return done(full->reply());
     about_replicas(s, [&wait](const AdminSources& sources, const auto& replicas, const auto& answer) {
