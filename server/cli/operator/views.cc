@@ -101,13 +101,11 @@ std::string events_view(const json& answer) {
   std::string head = fmt::format("range {}, {}", value_cell(answer.at("range")), value_cell(answer.at("consensus")));
   if (const json silent = answer.value("unreachable", json::array()); !silent.empty())
     head += "; no answer from node " + value_cell(silent);
-  const JsonView positions = table_view({{"NODE", "/node"},
-                                         {"ROLE", "/role"},
-                                         {"TERM", "/term"},
-                                         {"LAST", "/last"},
-                                         {"COMMIT", "/commit"},
-                                         {"APPLIED", "/applied"},
-                                         {"NAME", "/name"}});
+  std::vector<ViewColumn> columns{{"NODE", "/node"}, {"ROLE", "/role"},     {"TERM", "/term"},
+                                  {"LAST", "/last"}, {"COMMIT", "/commit"}, {"APPLIED", "/applied"}};
+  if (std::ranges::any_of(answer.at("replicas"), [](const json& replica) { return replica.contains("name"); }))
+    columns.push_back({"NAME", "/name"});
+  const JsonView positions = table_view(std::move(columns));
   const JsonView timeline = table_view(
       {{"TIME", "/time_ms", time_cell}, {"NODE", "/node"}, {"KIND", "/kind"}, {"EVENT", "/text"}}, "no events");
   return terminal_text(head) + "\n\n" + positions(answer.at("replicas")) + "\n" + timeline(events);
