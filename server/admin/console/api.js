@@ -1,4 +1,4 @@
-// Asks the node that has served the page.
+// Asks the node that has served the page, and through it the other nodes.
 import { sentence } from "./text.js";
 
 export class Unauthorized extends Error {}
@@ -12,6 +12,7 @@ const MIXED_FOR_MS = 60000;
 // once. If an earlier one answers again, a load balancer spreads the requests, and `mixedAt` is that moment.
 const answers = { process: null, seen: new Set(), mixedAt: -Infinity };
 export const isMixed = () => performance.now() < answers.mixedAt + MIXED_FOR_MS;
+export const currentProcess = () => answers.process;
 export const processOf = (reply) => reply.headers.get("Cairn-Process");
 
 function noteProcess(process) {
@@ -42,12 +43,15 @@ export async function ask(path, method = "GET", body = undefined) {
     cache: "no-store",
     credentials: "omit",
   }).catch(throwAsSilence);
-  noteProcess(processOf(reply));
+  // Another node's answer says nothing about the process at this address, or about the login here.
+  const forwarded = reply.headers.has("Cairn-Node");
+  if (!forwarded) noteProcess(processOf(reply));
   if (!reply.ok) {
     const problem = await reply.json().catch(() => ({}));
+    const lockedOut = reply.status === 401 && !forwarded;
     // The user may have logged in while this request was under way. Its refusal must not lock the page again.
-    if (reply.status === 401 && method === "GET" && headers.Authorization !== credentials()) return ask(path);
-    if (reply.status === 401) throw new Unauthorized(problem.detail);
+    if (lockedOut && method === "GET" && headers.Authorization !== credentials()) return ask(path);
+    if (lockedOut) throw new Unauthorized(problem.detail);
     throw Object.assign(new Error(problem.detail || "the node answers " + reply.status), { problem });
   }
   return reply;

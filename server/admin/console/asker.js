@@ -1,6 +1,6 @@
 // The dialog that stands between a click and a change of the cluster.
 import { ask, explained } from "./api.js";
-import { $, action, holding, make, state } from "./page.js";
+import { $, action, holding, make, nodeLabel, state } from "./page.js";
 import { sentence } from "./text.js";
 
 let asked = 0; // only the newest question counts
@@ -24,7 +24,7 @@ function propose(name, path, choices = {}) {
   const selects = Object.entries(choices).map(([parameter, ids]) => {
     const select = make("select");
     select.name = parameter;
-    select.append(...ids.map((id) => new Option("node " + id, id)));
+    select.append(...ids.map((id) => new Option(nodeLabel(id), id)));
     select.addEventListener("change", () => send(true));
     return select;
   });
@@ -60,13 +60,13 @@ function propose(name, path, choices = {}) {
   selects.every((s) => s.value) ? send(true) : tell("There is no other node for it.", true);
 }
 
-// `actions`: [word, path, choices, role].
-export function buttons(what, actions) {
+// `actions`: [word, path, choices, role]. The dialog calls the object `fullName`.
+export function buttons(what, actions, fullName = what) {
   return holding(
     "div",
     "acts",
     ...actions.map(([word, path, choices, needs]) =>
-      action(word, `${word} ${what}`, () => propose(`${word} ${what}`, path, choices), needs),
+      action(word, `${word} ${what}`, () => propose(`${word} ${fullName}`, path, choices), needs),
     ),
   );
 }

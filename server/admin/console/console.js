@@ -2,6 +2,7 @@
 // so that an outage, in which ranges answer slowly, shows at once.
 import { access, ask, askJson, explained, reason, Unauthorized, watched } from "/console/api.js";
 import { backupsFailed, showBackups } from "/console/backups.js";
+import { callsFailed, showCalls } from "/console/calls.js";
 import { showCommands } from "/console/commands.js";
 import { aimAtView, showGone, showHealth, showMixing } from "/console/health.js";
 import { clusterCharts, nodeCharts } from "/console/history.js";
@@ -13,9 +14,10 @@ import { showNodes } from "/console/nodes.js";
 import { showBackupsAtAGlance, showGlance, showNodesAtAGlance } from "/console/overview.js";
 import { $, showConnection, state } from "/console/page.js";
 import { leaderships, loadRanges, rangeButtons, showRanges } from "/console/ranges.js";
-import { showResources, showSlow } from "/console/resources.js";
+import { resourcesFailed, showResources, showSlow } from "/console/resources.js";
 import { showRing } from "/console/ring.js";
 import { offerSeries } from "/console/series.js";
+import { forgetSession, isBySession, keepLogin, logOut, restoreLogin } from "/console/session.js";
 import { showMaps } from "/console/slots.js";
 import { age, boundsText, sentence } from "/console/text.js";
 import { forgetTimeline, showTimeline } from "/console/timeline.js";
@@ -35,7 +37,8 @@ function showGate(why) {
   $("loading").hidden = $("board").hidden = $("caller").hidden = true;
   $("gate").hidden = false;
   $("wrong").hidden = access.token === null;
-  $("wrong").textContent = sentence(why || "that was not accepted") + ".";
+  $("wrong").textContent = isBySession() ? "Your session has ended." : sentence(why || "that was not accepted") + ".";
+  forgetSession();
   if (document.body.dataset.role) return location.reload();
   showConnection(false, "locked");
   $(access.user || access.token ? "token" : "user").focus();
@@ -46,6 +49,7 @@ async function askCaller() {
   const { user, role, login } = await askJson("/v1/whoami").catch((error) => {
     throw error.problem?.status === 403 ? new Unauthorized(error.message) : error;
   });
+  await keepLogin();
   document.body.dataset.role = role;
   $("caller").hidden = login === "none";
   $("caller-name").textContent = user === null ? "admin.token" : `${user} · ${role}`;
@@ -145,7 +149,7 @@ const tasks = [
   { views: ["overview"], run: askOverview, failed: tell("cluster-missing") },
   { views: ["overview"], run: showBackupsAtAGlance, period: () => 10000, failed: tell("glance-backups") },
   { views: ["nodes"], run: () => nodeCharts.refresh(), failed: tell("nodes-missing") },
-  { views: ["nodes"], run: showResources, failed: tell("t-memory-sub") },
+  { views: ["nodes"], run: showResources, failed: resourcesFailed },
   { views: ["nodes"], run: showSlow, failed: tell("n-slow") },
   {
     views: ["nodes", "ranges"],
@@ -163,6 +167,7 @@ const tasks = [
   { views: ["series"], run: offerSeries },
   { views: ["jobs"], run: showBackups, failed: backupsFailed },
   { views: ["jobs"], run: showDecisions, failed: tell("n-decisions") },
+  { views: ["commands"], run: showCalls, failed: callsFailed },
   { views: ["users"], run: showUsers, failed: usersFailed },
 ].map((task) => ({ period: () => 2000, ...task, ended: 0, failures: 0, running: false, due: true }));
 
@@ -211,15 +216,22 @@ function followAddress() {
   runWhatIsDue();
 }
 
+function unlock() {
+  view.locked = false;
+  state.stale = true;
+}
+
 $("gate").addEventListener("submit", (event) => {
   event.preventDefault();
   access.user = $("user").value.trim();
   access.token = access.user ? $("token").value : $("token").value.trim();
   $("token").value = "";
-  view.locked = false;
-  state.stale = true;
+  unlock();
 });
-$("log-out").addEventListener("click", () => location.reload());
+$("log-out").addEventListener("click", () => {
+  view.locked = true;
+  logOut();
+});
 // A page that is opened by a link carries no token, so this one asks and shows the answer.
 for (const link of document.querySelectorAll("footer nav a:not(#to-protocols)")) {
   link.addEventListener("click", async (event) => {
@@ -236,5 +248,6 @@ $("range-number").addEventListener("change", (event) => {
   if (event.target.reportValidity()) location.hash = "range/" + event.target.valueAsNumber;
 });
 window.addEventListener("hashchange", followAddress);
+restoreLogin(unlock);
 followAddress();
 setInterval(runWhatIsDue, LOOK_MS);

@@ -2,7 +2,7 @@
 import { access, explained, isMixed, isSilence } from "./api.js";
 import { consoleUrl } from "./addresses.js";
 import { consoleLink } from "./nodes.js";
-import { $, holding, linkTo, make, nodeName, state } from "./page.js";
+import { $, holding, linkTo, make, nodeLabel, nodeName, state } from "./page.js";
 import { count, sentence, timeOfDay } from "./text.js";
 
 const lastVerdict = { node: 0, at: 0 };
@@ -48,9 +48,9 @@ export function showHealth(cluster) {
       return item;
     }),
   );
-  $("whoami").textContent = `node ${cluster.node} of cluster ${cluster.id.slice(0, 8)}`;
+  $("whoami").textContent = $("whoami").title = `${nodeLabel(cluster.node)} of cluster ${cluster.id.slice(0, 8)}`;
   $("version").textContent = "Cairn " + cluster.version;
-  document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · node " + cluster.node;
+  document.title = (cluster.status === "ok" ? "" : "● ") + "Cairn · " + nodeLabel(cluster.node);
 }
 
 // Behind a load balancer, the parts that concern one node would show another node with every answer.

@@ -1,7 +1,7 @@
 // The charts of the load over time: of the whole cluster on the overview, and node by node on the page of nodes.
 import { askJson } from "./api.js";
 import { drawChart } from "./chart.js";
-import { $, colour, drawn, holding, make, nodeName, state } from "./page.js";
+import { $, colour, drawn, holding, make, nodeLabel, nodeName, state } from "./page.js";
 import { bytes, count, seconds, short, timeOfDay } from "./text.js";
 
 const SPANS_S = { "5m": 300, "1h": 3600, "24h": 86400 };
@@ -167,7 +167,7 @@ function nodeValues(kind, point) {
   const named = known.length > NODES_NAMED ? known.sort((a, b) => b[1] - a[1]).slice(0, NODES_NAMED) : known;
   const spans = named.map(([node, value]) => {
     const text = holding("span", "who", make("i", "swatch " + colour(node)), kind.unit.label(value));
-    text.title = "node " + node;
+    text.title = nodeLabel(node);
     return text;
   });
   return [holding("p", "sub each", ...(spans.length ? spans : ["none"]))];

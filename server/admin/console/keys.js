@@ -2,6 +2,7 @@
 // A PREFIX with a star is a pattern. A star that was typed as \x2a stays encoded, and stands for itself.
 import { askJson, explained } from "./api.js";
 import { bytesElement, encodedOf, encodeTyped, typedOf } from "./bytes.js";
+import { countKeys, forgetCount } from "./key_counts.js";
 import { $, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
 import { age, count, sizeText } from "./text.js";
 import { closeValue, openValue } from "./value.js";
@@ -25,10 +26,14 @@ const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
   `#keys/${encodeURIComponent(keyspace)}/${prefix}`;
 
 const ENCODED_STAR = /%2a/gi;
+const literal = (prefix) => prefix.replaceAll("*", "%2A");
 const isPattern = (prefix) => prefix.includes("*");
 const PLAIN_IN_PATTERN = /%2a|%5c/gi; // An encoded star and a backslash stand for themselves.
-const wantedKeys = (prefix) =>
-  isPattern(prefix) ? { pattern: prefix.replace(PLAIN_IN_PATTERN, "%5C$&") } : { prefix };
+const wantedKeys = () => ({
+  keyspace: list.keyspace,
+  ...(isPattern(list.prefix) ? { pattern: list.prefix.replace(PLAIN_IN_PATTERN, "%5C$&") } : { prefix: list.prefix }),
+  ...($("keys-type").value ? { type: $("keys-type").value } : {}),
+});
 
 function keyRow(found) {
   const key = encodedOf(found, "key"),
@@ -68,6 +73,7 @@ function showPage(page, searching) {
       (page.keys.length < 2 ? "" : page.ordered ? ", in order" : ", in no order") +
       (page.next === null ? ". That is all." : page.keys.length < PAGE_KEYS ? "." + percent : "");
   $("keys-progress").firstChild.style.width = 100 * (page.searched ?? 0) + "%";
+  const ofType = $("keys-type").value && " of the type " + $("keys-type").value;
   const none = !searching && page.keys.length === 0 && page.hidden === 0 && page.next === null;
   $("keys-note").textContent = [
     ...(none
@@ -75,8 +81,8 @@ function showPage(page, searching) {
           list.cursors.length > 1
             ? "There is no further key."
             : list.prefix
-              ? `No key ${isPattern(list.prefix) ? "matches" : "begins with"} that.`
-              : "This keyspace has no keys.",
+              ? `No key${ofType} ${isPattern(list.prefix) ? "matches" : "begins with"} that.`
+              : `This keyspace has no keys${ofType}.`,
         ]
       : []),
     ...(page.hidden ? [`Your rules hide ${count(page.hidden, "key")} of this page.`] : []),
@@ -91,8 +97,8 @@ function showButtons(searching) {
 }
 
 // The node searches only briefly for each request. This asks again until the page is full, the keys are at their end,
-// or the user stops it or leaves.
-async function loadPage() {
+// or the user stops it or leaves. With `counts` the total follows, so that it does not delay the page.
+async function loadPage(counts = false) {
   const turn = ++list.turn;
   let page = { keys: [], hidden: 0, next: list.cursors.at(-1) };
   Object.assign(list, { next: null, stops: false });
@@ -101,12 +107,7 @@ async function loadPage() {
   $("keys-previous").disabled = $("keys-next").disabled = true;
   try {
     for (let searching = true; searching;) {
-      const request = {
-        keyspace: list.keyspace,
-        ...wantedKeys(list.prefix),
-        cursor: page.next,
-        limit: PAGE_KEYS - page.keys.length,
-      };
+      const request = { ...wantedKeys(), cursor: page.next, limit: PAGE_KEYS - page.keys.length };
       const more = await askJson("/v1/keys/list", "POST", request);
       if (turn !== list.turn) return;
       page = { ...more, keys: [...page.keys, ...more.keys], hidden: page.hidden + more.hidden };
@@ -115,6 +116,7 @@ async function loadPage() {
       showPage(page, searching);
       showButtons(searching);
     }
+    if (counts && !list.stops) countKeys(wantedKeys(), (prefix) => listAddress(list.keyspace, literal(prefix)));
   } catch (error) {
     if (turn !== list.turn) return;
     $("keys").hidden = page.keys.length === 0;
@@ -130,7 +132,8 @@ function search(keyspace, prefix) {
   $("keys-note").textContent = "";
   $("keys-prefix").value = prefix.split(ENCODED_STAR).map(typedOf).join("\\x2a");
   $("value-close").href = listAddress();
-  loadPage();
+  forgetCount();
+  loadPage(true);
 }
 
 // Follows the address. Keys are read only when the user asks, so an open page makes no load.
@@ -144,7 +147,7 @@ export function showKeys() {
   $("keys-keyspace").value = keyspace;
   list.key = key;
   if (moved) search(keyspace, prefix);
-  else if (list.left) loadPage();
+  else if (list.left) loadPage(true);
   list.left = false;
   markOpenKey();
   if (key === undefined) closeValue();
@@ -160,7 +163,7 @@ function find(event) {
 
 window.addEventListener("hashchange", () => (list.left ||= !/^#keys(\/|$)/.test(location.hash)));
 $("keys-form").addEventListener("submit", find);
-$("keys-keyspace").addEventListener("change", find);
+for (const id of ["keys-keyspace", "keys-type", "keys-separator"]) $(id).addEventListener("change", find);
 $("keys-stop").addEventListener("click", () => (list.stops = true));
 $("keys-next").addEventListener("click", () => {
   list.cursors.push(list.next);

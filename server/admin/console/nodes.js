@@ -1,7 +1,7 @@
 // A card for each node.
 import { consoleUrl } from "./addresses.js";
 import { buttons, explain } from "./asker.js";
-import { $, colour, holding, make, state } from "./page.js";
+import { $, colour, holding, make, nameBeside, nodeLabel, state } from "./page.js";
 import { age, bytes, clock, count, short } from "./text.js";
 
 function factLines({ facts, state }) {
@@ -29,6 +29,7 @@ export function showNodes(nodes, led) {
       const card = make("div", "node" + (node.state === "reachable" ? "" : " down"));
       const name = make("div", "name");
       name.append(make("i", "swatch " + colour(node.id)), make("span", "", "Node " + node.id));
+      name.append(...nameBeside(node.id));
       if (node.self) name.append(make("em", "", "this one"));
       if (node.membership !== "up") name.append(make("span", "tag " + node.membership, node.membership));
       if (node.disk_full) name.append(make("span", "tag damaged", "disk full"));
@@ -53,11 +54,12 @@ export function showNodes(nodes, led) {
   );
 }
 
-function nodeButtons({ id, membership }) {
+function nodeButtons({ id, membership, peer_addr: address }) {
   const path = `/v1/nodes/${id}/`,
     first = membership === "up" ? ["Drain", path + "drain"] : ["Resume", path + "resume"];
   const second = ["Decommission", path + "decommission", {}, "admin"];
-  return buttons("node " + id, membership === "lost" ? [] : membership === "leaving" ? [first] : [first, second]);
+  const actions = membership === "lost" ? [] : membership === "leaving" ? [first] : [first, second];
+  return buttons("node " + id, actions, `${nodeLabel(id)} at ${address}`);
 }
 
 $("join").addEventListener("click", () => {

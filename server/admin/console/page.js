@@ -56,7 +56,33 @@ export function holding(tag, className, ...children) {
 
 export const linkTo = (href, ...children) => Object.assign(holding("a", "", ...children), { href });
 
-export const nodeName = (node) => holding("span", "who", make("i", "swatch " + colour(node)), "node " + node);
+// A node is known by its number. Its name, if it has one, stands beside that.
+const nameOf = (id) => state.nodes.find((node) => node.id === id)?.name || "";
+export const nodeLabel = (id) => "node " + id + (nameOf(id) && ` (${nameOf(id)})`);
+export const nameBeside = (id) =>
+  nameOf(id) ? [Object.assign(make("span", "host", nameOf(id)), { title: nameOf(id) })] : [];
+export const nodeName = (id) =>
+  holding("span", "who", make("i", "swatch " + colour(id)), "node " + id, ...nameBeside(id));
+
+// Returns the path by which the node that serves the page asks the node `id`, or "all".
+export const pathOn = (id, path) =>
+  state.nodes.find((node) => node.self)?.id === id ? path : `${path}${path.includes("?") ? "&" : "?"}on=${id}`;
+
+// Fills a list with the nodes, behind the options `first`. It returns the chosen value, and starts with `otherwise`.
+export function offerNodes(choice, otherwise, first = []) {
+  const options = [
+    ...first,
+    ...state.nodes.filter((node) => node.membership !== "lost").map((node) => new Option(nodeLabel(node.id), node.id)),
+  ];
+  const chosen = options.some((option) => option.value === choice.value) ? choice.value : String(otherwise),
+    texts = (list) => [...list].map((option) => option.text).join();
+  if (texts(options) !== texts(choice.options)) {
+    choice.replaceChildren(...options);
+    choice.value = chosen;
+  }
+  choice.hidden = state.nodes.length < 2;
+  return chosen;
+}
 
 // On a page with roles, the button shows only to the role that it `needs` and to those above.
 export function action(word, label, act, needs = "operator") {

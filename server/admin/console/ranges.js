@@ -1,7 +1,7 @@
 // The table of ranges.
 import { ask, askJson, reason } from "./api.js";
 import { buttons } from "./asker.js";
-import { $, fillTable, holding, isConvergent, keyspaceNamed, make, nodeName, state } from "./page.js";
+import { $, fillTable, holding, isConvergent, keyspaceNamed, make, nodeLabel, nodeName, state } from "./page.js";
 import { boundsText, bytes, count, plain, short } from "./text.js";
 
 const ROWS = 50;
@@ -72,6 +72,8 @@ function fits(range, words, wantedState) {
   if (wantedState && range.state !== wantedState) return false;
   const node = /^node\s*(\d+)$/.exec(words);
   if (node) return range.replicas.some((r) => r.node === Number(node[1]));
+  const named = state.nodes.filter((n) => n.name && n.name.toLowerCase() === words.toLowerCase()).map((n) => n.id);
+  if (named.length > 0) return range.replicas.some((r) => named.includes(r.node));
   if (!/^\d+$/.test(words)) return words === "" || range.keyspace.includes(words) || range.state.includes(words);
   const number = Number(words);
   return range.id === number || (range.slots && number >= range.slots[0] && number <= range.slots[1]);
@@ -102,7 +104,7 @@ function rangeRow(range) {
       r.node,
     );
     chip.title =
-      `node ${r.node}: ${r.role}, ` +
+      `${nodeLabel(r.node)}: ${r.role}, ` +
       (r.reachable
         ? r.role === "peer"
           ? r.snapshotting

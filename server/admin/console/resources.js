@@ -1,8 +1,7 @@
-// The inside of the node that serves the page: what takes its memory and its disk, and its slow commands.
-import { ask, askJson } from "./api.js";
+// The inside of one node: what takes its memory and its disk, and its slow commands.
+import { ask, askJson, reason } from "./api.js";
 import { parseMetrics, total } from "./metrics.js";
-import { consoleLink } from "./nodes.js";
-import { $, colour, fillTable, holding, make, state } from "./page.js";
+import { $, colour, fillTable, holding, make, nodeLabel, offerNodes, pathOn, state } from "./page.js";
 import { bytes, clock, count, seconds, sentence, sizeText } from "./text.js";
 
 // A bar of parts, and a line for each: [name, bytes, help, warning]. The bar stands for `whole` bytes at least.
@@ -82,31 +81,42 @@ function showMemory(metrics) {
   showParts("p-memory", memoryParts(metrics), budget || 1);
 }
 
-function showWhose() {
-  const self = state.nodes.find((node) => node.self);
-  const links = state.nodes.flatMap((node) => {
-    const link = node.state === "reachable" && consoleLink(node);
-    return link ? [" ", Object.assign(link, { hash: "nodes", textContent: "node " + node.id })] : [];
-  });
-  $("whose").textContent = `Inside node ${self?.id ?? ""}`;
-  $("own-colour").className = "swatch " + colour(self?.id);
-  $("other-insides").replaceChildren(...(links.length ? ["the others show theirs:", ...links] : []));
+// Returns the node that the user has chosen. At first that is the one that serves the page.
+function chosenNode() {
+  const id = Number(offerNodes($("inside-node"), state.nodes.find((node) => node.self)?.id));
+  $("whose").textContent = "Inside " + nodeLabel(id);
+  $("own-colour").className = "swatch " + colour(id);
+  return id;
+}
+
+// The figures of one node must never stand below the name of another.
+function forgetResources() {
+  for (const id of ["t-memory", "t-disk"]) $(id).textContent = "–";
+  for (const id of ["u-memory", "u-disk", "t-memory-sub", "t-disk-sub", "p-memory", "p-disk", "n-slow"])
+    $(id).replaceChildren();
+  $("slow").hidden = true;
+}
+
+export function resourcesFailed(error) {
+  if (error.problem) forgetResources();
+  $("t-memory-sub").textContent = reason(error);
 }
 
 export async function showResources() {
-  const metrics = parseMetrics(await (await ask("/metrics")).text());
-  showWhose();
+  const node = chosenNode(),
+    metrics = parseMetrics(await (await ask(pathOn(node, "/metrics"))).text());
+  if (node !== chosenNode()) return;
   showDisk(metrics);
   showMemory(metrics);
 }
 
 export async function showSlow() {
   if (document.body.dataset.role === "viewer") return;
-  const commands = await askJson("/v1/node/slow-commands?limit=10");
+  const node = chosenNode(),
+    commands = await askJson(pathOn(node, "/v1/node/slow-commands?limit=10"));
+  if (node !== chosenNode()) return;
   $("slow").hidden = commands.length === 0;
-  const self = state.nodes.find((n) => n.self);
-  $("n-slow").textContent =
-    (commands.length ? "the newest" : "none") + " from clients of node " + (self ? self.id : "");
+  $("n-slow").textContent = (commands.length ? "the newest" : "none") + " from clients of " + nodeLabel(node);
   fillTable(
     "slow",
     commands.map((command) => {
@@ -124,3 +134,9 @@ export async function showSlow() {
     }),
   );
 }
+
+$("inside-node").addEventListener("change", () => {
+  forgetResources();
+  chosenNode();
+  state.stale = true;
+});

@@ -1,5 +1,5 @@
 // Who leads which slots of a keyspace, and where its load is.
-import { $, colour, isConvergent, keyspaceNamed, make, offerKeyspaces, state } from "./page.js";
+import { $, colour, isConvergent, keyspaceNamed, make, nodeLabel, offerKeyspaces, state } from "./page.js";
 import { leaderships } from "./ranges.js";
 import { count, keysText, short } from "./text.js";
 
@@ -50,13 +50,13 @@ function showSlots(ranges) {
     ...pieces.map((p) => {
       const bar = make("i", p.leader === null ? "none" : colour(p.leader));
       bar.style.flexGrow = String(p.to - p.from + 1);
-      bar.title = pieceText(p) + ": " + (p.leader === null ? "no leader" : "node " + p.leader);
+      bar.title = pieceText(p) + ": " + (p.leader === null ? "no leader" : nodeLabel(p.leader));
       return bar;
     }),
   );
   const rows = state.nodes.map((n) => [
     "swatch " + colour(n.id),
-    `node ${n.id} leads ${count(led.get(n.id) || 0, "range")}`,
+    `${nodeLabel(n.id)} leads ${count(led.get(n.id) || 0, "range")}`,
   ]);
   const without = users.filter((r) => !r.leader).length;
   if (without) rows.push(["swatch none", count(without, "range") + " without a leader"]);

@@ -1,12 +1,12 @@
-// The LSM tree of one replica on this node, what it costs, and its flushes and compactions while the page watches.
+// The LSM tree of one replica, what it costs, and its flushes and compactions while the page watches.
 import { ask, askJson, explained } from "./api.js";
 import { explain } from "./asker.js";
-import { $, holding, make, state } from "./page.js";
+import { $, holding, make, nodeLabel, pathOn, state } from "./page.js";
 import { count, sizeText, timeOfDay } from "./text.js";
 
 const CHANGES_KEPT = 12,
   RUNS_DRAWN = 40;
-const watched = { range: null, tree: null, costs: null };
+const watched = { range: null, node: null, tree: null, costs: null };
 
 function showCosts(costs) {
   const tile = (name, factor, unit, detail) =>
@@ -114,39 +114,31 @@ function noteChanges(tree, costs) {
   while ($("changes").childElementCount > CHANGES_KEPT) $("changes").lastChild.remove();
 }
 
-function showElsewhere(holders) {
-  const links = state.nodes
-    .filter((node) => holders.includes(node.id))
-    .map((node) => {
-      const link = make("a", "", "node " + node.id);
-      return Object.assign(link, { href: `${location.protocol}//${node.admin_addr}/#range/${watched.range}`, rel: "noreferrer" });
-    });
-  $("tree-next").replaceChildren(
-    "Each replica has a tree of its own, and none is on this node. See ",
-    ...links.flatMap((link, i) => (i ? [", ", link] : [link])),
-    ".",
-  );
+// Each replica has a tree of its own. That of this node is shown if there is one, and otherwise another node's.
+function nodeToAsk(holders) {
+  const able = state.nodes.filter((node) => holders.includes(node.id) && node.state === "reachable");
+  return (able.find((node) => node.self) ?? able.find((node) => node.id === watched.node) ?? able[0])?.id ?? null;
 }
 
 export function forgetTree() {
-  Object.assign(watched, { range: null, tree: null, costs: null });
+  Object.assign(watched, { range: null, node: null, tree: null, costs: null });
   for (const id of ["costs", "levels", "changes", "tree-next", "n-tree"]) $(id).replaceChildren();
   $("tree-card").hidden = true;
 }
 
 // `holders`: the nodes with a replica.
 export async function showTree(range, holders) {
-  watched.range = range;
+  const node = nodeToAsk(holders);
+  if (node !== watched.node) forgetTree();
+  Object.assign(watched, { range, node });
   $("tree-card").hidden = false;
-  const self = state.nodes.find((node) => node.self)?.id,
-    here = holders.includes(self);
-  $("tree-tools").hidden = $("tree").hidden = !here;
-  if (!here) return showElsewhere(holders);
+  $("tree-tools").hidden = $("tree").hidden = node === null;
+  if (node === null) return $("tree-next").replaceChildren("No node with a replica of this range answers.");
   const [[tree], { together }] = await Promise.all(
-    ["levels", "amplification"].map((what) => askJson(`/v1/storage/${what}?range=${range}`)),
+    ["levels", "amplification"].map((what) => askJson(pathOn(node, `/v1/storage/${what}?range=${range}`))),
   );
   if (watched.range !== range) return;
-  $("n-tree").textContent = `of the replica on node ${self}: ${tree.strategy}, ${count(tree.runs.length, "run")}`;
+  $("n-tree").textContent = `of the replica on ${nodeLabel(node)}: ${tree.strategy}, ${count(tree.runs.length, "run")}`;
   $("tree-next").textContent = nextText(tree);
   showCosts(together);
   showLevels(tree);
@@ -156,7 +148,7 @@ export async function showTree(range, holders) {
 
 for (const what of ["flush", "compact"]) {
   $("tree-" + what).addEventListener("click", () => {
-    ask(`/v1/storage/${what}?range=${watched.range}`, "POST").catch((error) =>
+    ask(pathOn(watched.node, `/v1/storage/${what}?range=${watched.range}`), "POST").catch((error) =>
       explain("It has failed", explained(error)),
     );
   });
