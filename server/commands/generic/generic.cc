@@ -2,6 +2,7 @@
 // range.
 #include <array>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -76,20 +77,45 @@ Answered load_pair(EvalContext& ctx, EvalContext& there, Argv argv, bool asks_fo
   return first ? first : second;
 }
 
-void copy_rows(Call& call, const std::string& from, const std::string& to) {
+template <class Visit>
+void for_each_row_to_copy(Call& call, const std::string& prefix, Visit visit) {
   RowView& rows = call.ctx.rows;
-  if (rows.bulk != nullptr) return rows.bulk->copy_bulk(from, to);
-  const auto copy = [&](std::string_view key, std::string_view value) {
-    rows.put(to + std::string(key.substr(from.size())), value);
-    call.wrote_row();
+  const auto see = [&](std::string_view key, std::string_view value) {
+    visit(key.substr(prefix.size()), value);
     return call.spend(WorkBudget::kRow * (WorkBudget::of_scanned(value.size()) - 1)) && call.ok();
   };
-  storage::RowPage page{.prefix = from, .start_after = {}, .bytes_max = kCopiedPageBytes};
+  storage::RowPage page{.prefix = prefix, .start_after = {}, .bytes_max = kCopiedPageBytes};
   for (RowView::PageEnd end; !end.complete && call.ok(); page.start_after = end.reached) {
-    if (rows.page(page, copy, end) == RowState::kNeedsRows) call.rows_missing();
+    if (rows.page(page, see, end) == RowState::kNeedsRows) call.rows_missing();
     // Across ranges the command runs again for each page, so pages grow.
     if (rows.across_ranges) page.bytes_max = std::min(4 * page.bytes_max, kCopiedPageBytesAcrossMax);
   }
+}
+
+// With `chunk_versions` the rows are the chunks of a hash, and only those of these versions are copied.
+void copy_rows(Call& call, const std::string& from, const std::string& to,
+               const std::set<uint64_t>* chunk_versions = nullptr) {
+  RowView& rows = call.ctx.rows;
+  if (rows.bulk != nullptr) return rows.bulk->copy_bulk(from, to);
+  for_each_row_to_copy(call, from, [&](std::string_view suffix, std::string_view value) {
+    const bool has_version = suffix.size() >= sizeof(uint64_t);
+    if (chunk_versions != nullptr && !(has_version && chunk_versions->contains(get_big_u64(suffix.data())))) return;
+    rows.put(to + std::string(suffix), value);
+    call.wrote_row();
+  });
+}
+
+// The chunks of a deleted field can still be read until that deletion is applied, so a copy asks the fields which
+// chunks are in use. Otherwise the new hash would get chunks that nothing ever deletes. A bulk copy follows deletions
+// by itself.
+std::set<uint64_t> chunk_versions_in_use(Call& call, const std::string& key_prefix, const MetaRow& hash) {
+  std::set<uint64_t> versions;
+  if (call.ctx.rows.bulk != nullptr) return versions;
+  const std::string fields = sharding::version_prefix(key_prefix, sharding::RowKind::kElement, hash.version);
+  for_each_row_to_copy(call, fields, [&](std::string_view /*field*/, std::string_view row) {
+    if (ElementValue value; decode_element(hash.encoding, row, value) && value.chunked) versions.insert(value.version);
+  });
+  return versions;
 }
 
 // argv[2] is absent.
@@ -131,12 +157,15 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
     const std::string source = prefix_of_key(from_keyspace, argv[1]);
     const uint64_t version = ctx.rows.next_owner(to.key_prefix());
-    const auto copy = [&](sharding::RowKind kind) {
+    const auto copy = [&](sharding::RowKind kind, const std::set<uint64_t>* chunk_versions = nullptr) {
       copy_rows(call, sharding::version_prefix(source, kind, from.version),
-                sharding::version_prefix(to.key_prefix(), kind, version));
+                sharding::version_prefix(to.key_prefix(), kind, version), chunk_versions);
     };
     if (from.long_values && !skip_chunk_versions(ctx.rows, source, from.version, to.key_prefix())) call.rows_missing();
-    if (from.long_values) copy(sharding::RowKind::kChunk);  // before the rows that name them
+    if (from.long_values) {
+      const std::set<uint64_t> in_use = chunk_versions_in_use(call, source, from);
+      copy(sharding::RowKind::kChunk, &in_use);  // before the rows that name them
+    }
     if (from.is_exploded()) copy(sharding::RowKind::kElement);
     if (from.is_collection() || from.first_due.ms != 0) copy(sharding::RowKind::kCollection);
     mark_key(ctx, to.key_prefix());
