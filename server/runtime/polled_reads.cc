@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "base/assert.h"
+#include "server/runtime/uring_setup.h"
 
 namespace cairn::server {
 namespace {
@@ -62,11 +63,7 @@ bool PolledReads::create() {
   params.flags = IORING_SETUP_SQPOLL | IORING_SETUP_SQ_AFF;
   params.sq_thread_cpu = static_cast<unsigned>(processor);
   params.sq_thread_idle = kIdleMs;
-  if (io_uring_queue_init_params(kEntries, &ring_, &params) != 0) return false;
-  if ((params.features & IORING_FEAT_SQPOLL_NONFIXED) == 0) {  // an old kernel, which polls for registered files only
-    io_uring_queue_exit(&ring_);
-    return false;
-  }
+  if (!open_uring(ring_, kEntries, params)) return false;
   state_ = State::kAwake;
   return true;
 }

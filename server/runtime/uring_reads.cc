@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "server/runtime/uring_result.h"
+#include "server/runtime/uring_setup.h"
 
 namespace cairn::server {
 namespace {
@@ -15,14 +16,10 @@ constexpr unsigned kReadsOfOneCall = 16;
 
 std::unique_ptr<UringReads> UringReads::create(Executor& loop, storage::AsyncReader& otherwise) {
   auto reads = std::unique_ptr<UringReads>(new UringReads(loop, otherwise));
-  for (const unsigned flags : {IORING_SETUP_COOP_TASKRUN | IORING_SETUP_SINGLE_ISSUER, 0u}) {  // older kernels: plain
-    if (io_uring_queue_init(kInFlightMax, &reads->ring_, flags) != 0) continue;
-    reads->slots_.resize(kInFlightMax);
-    for (uint32_t slot = kInFlightMax; slot-- > 0;) reads->free_.push_back(slot);
-    return reads;
-  }
-  reads->ring_.ring_fd = -1;
-  return nullptr;
+  if (!open_uring_for_this_thread(reads->ring_, kInFlightMax)) return nullptr;
+  reads->slots_.resize(kInFlightMax);
+  for (uint32_t slot = kInFlightMax; slot-- > 0;) reads->free_.push_back(slot);
+  return reads;
 }
 
 UringReads::~UringReads() {

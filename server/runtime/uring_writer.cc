@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "server/runtime/uring_result.h"
+#include "server/runtime/uring_setup.h"
 
 namespace cairn::server {
 
@@ -18,14 +19,9 @@ constexpr size_t kAwaitedBytesMax = 16U << 10U;
 
 std::unique_ptr<UringDurableWriter> UringDurableWriter::create(EventLoop& loop, Duration wait) {
   auto writer = std::unique_ptr<UringDurableWriter>(new UringDurableWriter(loop, wait));
-  for (const unsigned flags : {IORING_SETUP_COOP_TASKRUN | IORING_SETUP_SINGLE_ISSUER, 0u}) {  // older kernels: plain
-    if (io_uring_queue_init(4, &writer->ring_, flags) == 0) {
-      writer->ready_.assign(writer->ring_.ring_fd);
-      return writer;
-    }
-  }
-  writer->ring_.ring_fd = -1;
-  return nullptr;
+  if (!open_uring_for_this_thread(writer->ring_, 4)) return nullptr;
+  writer->ready_.assign(writer->ring_.ring_fd);
+  return writer;
 }
 
 UringDurableWriter::~UringDurableWriter() {
@@ -46,6 +42,7 @@ void UringDurableWriter::write(storage::File& file, uint64_t offset, std::string
   io_uring_sqe* const sqe = fd < 0 ? nullptr : io_uring_get_sqe(&ring_);
   if (sqe == nullptr) return done(file.write_durable(offset, data));
   io_uring_prep_write(sqe, fd, data.data(), static_cast<unsigned>(data.size()), offset);
+  io_uring_sqe_set_data64(sqe, 0);  // liburing leaves the value of the entry's previous request there.
   job_ = Job{&file, offset, data, std::move(done)};
   const bool waits = wait_ != 0 && data.size() < kAwaitedBytesMax;
   if (waits) {
@@ -83,7 +80,7 @@ bool UringDurableWriter::reap() {
   } else if (result >= 0 || not_attempted(result)) {
     job.done(job.file->write_durable(job.offset, job.data));  // all of it again: the same bytes at the same place
   } else {
-    job.done(Error{result == -ENOSPC ? ErrorCode::kNoSpace : ErrorCode::kIoError,
+    job.done(Error{result == -ENOSPC || result == -EDQUOT ? ErrorCode::kNoSpace : ErrorCode::kIoError,
                    std::string("durable write: ") + std::strerror(-result)});
   }
   return true;
