@@ -6,6 +6,7 @@
 #include "server/call/convergent_row_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
+#include "server/commands/eviction.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
@@ -164,7 +165,8 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
     replica_.load.origins().count(call.target, is_attempt(*call.spec));
   }
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
-  if ((call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom && !can_store()) {
+  if ((call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom && !can_store() &&
+      (is_internal(call.spec->name) || takes_room(*call.spec, call.argv))) {
     reply.error(error_for(no_room(replica_)));
     return true;
   }

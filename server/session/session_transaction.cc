@@ -82,6 +82,17 @@ bool is_failed_script(std::string_view command) {
   const auto call = read_words(command, words) ? ScriptCall::parse(words) : std::nullopt;
   return call && (call->options & ScriptCall::kFailed) != 0;
 }
+
+// XGROUP as a whole adds data, but XGROUP DESTROY must pass on a full disk.
+uint64_t flags_for_carrier(const CommandSpec& spec, const SubcommandSpec* subcommand) {
+  return subcommand != nullptr && (subcommand->flags & kDenyOom) == 0 ? spec.flags & ~uint64_t{kDenyOom} : spec.flags;
+}
+
+// Chooses the EXEC for commands that come with a token or with a step of an import, either of which writes a row. That
+// row is no reason to refuse a deletion on a full disk, but it is the only thing that a read would add.
+const CommandSpec& recording_carrier(uint64_t flags) {
+  return exec_command((flags & kWrite) != 0 ? flags : flags | kWrite | kDenyOom);
+}
 }  // namespace
 
 void TransactionCommands::execute(const CommandSpec& spec, Argv argv) {
@@ -249,13 +260,12 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     token->owner = token_owner(client_.login.user->name);
     token->reads_any = !client_.login.restricted;
     argv.push_back(token_command = token->encode());
-    flags = kTokenCommand.flags;
   }
   std::list<std::string> scripts;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
     argv.push_back(is_script(command) ? scripts.emplace_back(sender_.queued_script(command, place)) : command.words);
-    flags |= command.spec->flags;
+    flags |= flags_for_carrier(*command.spec, command.subcommand);
   }
   const Account account{{&spec, nullptr, {}}, &transaction.commands()};
   if (argv.size() == 2 && watched.empty()) {  // all commands are the connection's own
@@ -265,7 +275,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     accounts_.answered(account, std::string_view(target).substr(start));
     return replies_.settle();
   }
-  const CommandSpec& carrier = exec_command(flags);
+  const CommandSpec& carrier = once != nullptr ? recording_carrier(flags) : exec_command(flags);
   argv[0] = carrier.name;
   if (std::ranges::any_of(transaction.commands(), &QueuedCommand::own)) {
     auto merge = [this, commands = transaction.commands()](std::string_view replies) {
@@ -288,7 +298,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
   if (consensus::is_convergent(place->keyspace)) return sender_.answer_error(kTokenWithoutLeader);
-  const CommandSpec& carrier = exec_command(spec.flags | kTokenCommand.flags);
+  const CommandSpec& carrier = recording_carrier(flags_for_carrier(spec, command.subcommand));
   if (sender_.redirected(carrier, *place)) return;
   const bool script = spec.place == CommandPlace::kScript;
   if (script || place->slot == kAcrossRanges) sender_.choose_sole_range(*place, first_key(spec, command.argv));
@@ -358,7 +368,7 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
   const std::string step = ImportStep{ImportStep::key_of_slot(slot), import_number(sent.argv[2]),
                                       static_cast<uint64_t>(previous), static_cast<uint64_t>(offset)}
                                .encode();
-  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const CommandSpec& carrier = recording_carrier(flags_for_carrier(spec, command.subcommand));
   const std::array<std::string_view, 4> argv{carrier.name, {}, step, queued.words};
   sender_.send(carrier, argv, place, {sent});
 }
@@ -372,7 +382,7 @@ void TransactionCommands::send_fenced(const Invocation& command) {
   std::string words;
   append_words(words, command.argv);
   const std::string step = ImportStep{first_key(spec, command.argv), client_.import}.encode();
-  const CommandSpec& carrier = exec_command(spec.flags | kImportStepCommand.flags);
+  const CommandSpec& carrier = recording_carrier(flags_for_carrier(spec, command.subcommand));
   const std::array<std::string_view, 4> argv{carrier.name, {}, step, words};
   sender_.send(carrier, argv, *place, {command});
 }
