@@ -7,6 +7,9 @@ namespace cairn::storage {
 namespace {
 constexpr uint64_t kCountedMax = uint64_t{1} << 60;  // Sums of a few such numbers fit an int64_t.
 constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
+// A file whose write has failed is deleted, so some free space after a refusal is no sign of a quota.
+constexpr uint64_t kFreeAfterRefusalMax = 64U << 20;
+constexpr uint64_t kQuotaProbeShare = 8, kQuotaProbeMax = 64U << 20;
 constexpr uint64_t kReserveSteps = 8;  // Between two powers of two.
 
 int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
@@ -15,13 +18,28 @@ uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>
 
 void DiskAccount::update(const Facts& facts) {
   facts_ = facts;
-  facts_.free = std::min(facts.free, kCountedMax);
+  reported_free_ = facts_.free = std::min(facts.free, kCountedMax);
+  const uint64_t own = facts_.used + facts_.reserve;
+  if (quota_) facts_.free = std::min(facts_.free, *quota_ - std::min(*quota_, own));
   room_ = available() - counted(owed()) - counted(facts_.claimed);
-  full_ = room_ < (full_ ? counted(std::min(size() / kResumeShare, kResumeRoomMax)) : 0);
+  // A share of the whole volume could be more than other programs have ever left free, and writes would never resume.
+  const uint64_t usable = std::min(size(), own + facts_.free);
+  full_ = room_ < (full_ ? counted(std::min(usable / kResumeShare, kResumeRoomMax)) : 0);
+}
+
+void DiskAccount::note_refused_write() {
+  if (reported_free_ <= kFreeAfterRefusalMax + facts_.claimed + facts_.drawn) return;
+  quota_ = facts_.used + facts_.reserve;
+}
+
+std::optional<uint64_t> DiskAccount::reserve_beyond_quota() const {
+  if (!quota_ || !full_) return std::nullopt;
+  return facts_.reserve + facts_.free + std::min(*quota_ / kQuotaProbeShare + limits_.slack, kQuotaProbeMax);
 }
 
 uint64_t DiskAccount::size() const {
-  const uint64_t volume = std::max(limits_.volume, facts_.free + facts_.reserve + facts_.used);  // It may have grown.
+  const uint64_t usable = facts_.free + facts_.reserve + facts_.used;
+  const uint64_t volume = std::max(quota_.value_or(limits_.volume), usable);  // It may have grown.
   return limits_.budget != 0 ? std::min(limits_.budget, volume) : volume;
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "storage/io/disk_claim.h"
 
@@ -38,12 +39,23 @@ class DiskAccount {
 
   void update(const Facts& facts);
 
-  // The disk is full from when no room is left until 2 % of it, or 1 GiB, are room again.
+  // The file system has refused a write. If it still reports ample free space, a quota is the cause, and the present
+  // size of the node's files counts as that quota from now on.
+  void note_refused_write();
+  bool assumes_quota() const { return quota_.has_value(); }
+  // A quota can be raised, and no measurement shows that. While it keeps the disk full, this is a size of the reserve
+  // that does not fit into it: if the file system allows that size, the owner calls forget_quota(). Otherwise it is
+  // nothing.
+  std::optional<uint64_t> reserve_beyond_quota() const;
+  void forget_quota() { quota_.reset(); }
+
+  // The disk is full from when no room is left until 2 % of what the node can use, or 1 GiB, are room again. It can use
+  // the space of its own files and the free space, within the budget.
   bool full() const { return full_; }
   uint64_t room() const { return room_ > 0 ? static_cast<uint64_t>(room_) : 0; }  // For writes that add data.
   // The round of deletions is used up, so further ones take the room of the compaction that they need.
   bool overdrawn() const { return room_ < -static_cast<int64_t>(facts_.debts.deletions); }
-  uint64_t size() const;  // The budget, or the size of the file system.
+  uint64_t size() const;  // The smallest of the budget, the quota and the size of the file system.
   const Facts& facts() const { return facts_; }
 
   bool grants(uint64_t bytes, DiskUse use) const;
@@ -58,7 +70,9 @@ class DiskAccount {
   uint64_t owed() const;
 
   Limits limits_;
-  Facts facts_;
+  Facts facts_;  // Its free space is within the quota.
+  uint64_t reported_free_ = 0;
+  std::optional<uint64_t> quota_;
   int64_t room_ = 0;
   bool full_ = false;
 };

@@ -8,18 +8,22 @@ void DiskReserve::adopt() {
 }
 
 // The size is measured afterwards, so a failure needs no other answer: the account sees what there is.
-void DiskReserve::resize(uint64_t bytes) {
-  if (bytes == bytes_) return;
+bool DiskReserve::resize(uint64_t bytes) {
+  if (bytes == bytes_) return true;
   adopt();  // An operator may have deleted the file.
+  bool lacks_space = false;
   if (bytes == 0) {
     (void)fs_.remove(path_);
   } else if (const auto there = fs_.exists(path_)) {
     const auto file = fs_.open(path_, *there ? OpenMode::kReadWrite : OpenMode::kCreateNew);
-    const bool resized = file && (bytes > bytes_ ? (*file)->allocate(bytes) : (*file)->truncate(bytes));
+    Result<void> resized = file ? Result<void>() : file.error();
+    if (file) resized = bytes > bytes_ ? (*file)->allocate(bytes) : (*file)->truncate(bytes);
+    lacks_space = !resized && resized.error().code == ErrorCode::kNoSpace;
     // A file system that copies on write may need space for a truncation, but has some set aside for removals.
     if (!resized && (bytes < bytes_ || !*there)) (void)fs_.remove(path_);
   }
   adopt();
+  return !lacks_space;
 }
 
 }  // namespace cairn::storage

@@ -16,8 +16,8 @@ class DiskReserve {
 
   // Takes over the file of an earlier process, if there is one.
   void adopt();
-  // Comes as near to that size as it can. A reserve of 0 bytes has no file.
-  void resize(uint64_t bytes);
+  // Comes as near to that size as it can. A reserve of 0 bytes has no file. False: the file system has no space for it.
+  bool resize(uint64_t bytes);
   uint64_t bytes() const { return bytes_; }
 
  private:

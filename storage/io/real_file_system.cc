@@ -25,6 +25,9 @@ namespace {
 // Files hold all data and the hashes of passwords, so others get no rights, whatever the umask is.
 constexpr mode_t kNewFileMode = 0640, kNewDirectoryMode = 0750;
 
+// An unlimited tmpfs and many FUSE file systems report no blocks at all. They have room until they refuse a write.
+constexpr uint64_t kUnknownFreeBytes = uint64_t{1} << 50;
+
 constexpr uint64_t kDirectAlignment = 4096;
 constexpr uint64_t kDirectBytes = 256u << 10;  // of one direct read
 constexpr uint64_t kLargeWrite = 128u << 10;
@@ -336,6 +339,7 @@ class RealFileSystem final : public FileSystem {
   Result<uint64_t> free_bytes(const std::string& dir) override {
     struct statvfs info {};
     if (::statvfs(dir.c_str(), &info) != 0) return errno_error(errno, "statvfs", dir);
+    if (info.f_blocks == 0) return kUnknownFreeBytes;
     return static_cast<uint64_t>(info.f_bavail) * info.f_frsize;
   }
 

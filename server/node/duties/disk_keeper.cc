@@ -18,8 +18,9 @@ constexpr Duration kCountingPausePerReplica = kMillisecond, kWalkPausePerFile = 
 constexpr Duration kWalkAtLeastEvery = 10 * kSecond;
 constexpr Duration kLogShrinksWithin = 2 * kSecond;
 constexpr uint64_t kSegmentsOfShortLog = 3;
-// A quota does not show in the free space. So what the reserve gives up for a write that has failed stays free so long.
+// What the reserve gives up for a write that has failed stays free so long.
 constexpr Duration kRegrowthPause = 5 * kSecond;
+constexpr Duration kProbeQuotaEvery = 2 * kSecond;
 constexpr uint64_t kFreedForStart = 64U << 20;
 constexpr uint64_t kReserveGrowthMax = 16U << 20;  // At once, for the loop waits for it.
 constexpr uint64_t kDeletionsShare = 8;            // Of the tables.
@@ -89,6 +90,8 @@ void DiskKeeper::tick(Instant now) {
     count_tables();
   }
   measure();
+  if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();  // The log has got no further segment.
+  probe_quota(now);
   follow_debts(kReserveGrowthMax);
   tell_storage();
   look_for_held_files(now);
@@ -110,12 +113,11 @@ void DiskKeeper::measure() {
   const NodeOptions& options = state_.options;
   const uint64_t memtables = open_ ? data_plane_.store().memtable_bytes() : 0;
   log_bytes_ = open_ ? data_plane_.log().metrics().file_bytes.get() : 0;
-  const uint64_t tables = open_ && options.disk_budget_bytes != 0 ? known_file_bytes() : table_bytes_;
+  const bool limited = options.disk_budget_bytes != 0 || account_.assumes_quota();
+  const uint64_t tables = open_ && limited ? known_file_bytes() : table_bytes_;
   const uint64_t segments = options.log.first_segment_bytes;
-  const auto free = env_.fs->free_bytes(options.data_dir);
-  account_.update({.free = free    ? *free
-                           : open_ ? account_.facts().free
-                                   : UINT64_MAX,
+  free_bytes_ = env_.fs->free_bytes(options.data_dir).value_or(free_bytes_);
+  account_.update({.free = free_bytes_,
                    .reserve = reserve_.bytes(),
                    .used = tables + log_bytes_ + held_bytes_,
                    .debts = {.start = segments / 2 + manifest_bytes_,
@@ -133,7 +135,34 @@ void DiskKeeper::follow_debts(uint64_t growth_max) {
 
 void DiskKeeper::resize_reserve(uint64_t bytes) {
   if (bytes == reserve_.bytes()) return;
-  reserve_.resize(bytes);
+  const bool lacks_space = !reserve_.resize(bytes);
+  measure();
+  if (lacks_space) note_refused_write();
+}
+
+// Before the log and the store are open, the size of their files is not known.
+void DiskKeeper::note_refused_write() {
+  if (!open_) return;
+  count_tables();
+  measure();
+  const bool knew_quota = account_.assumes_quota();
+  account_.note_refused_write();
+  measure();
+  probe_at_ = loop_.now() + kProbeQuotaEvery;
+  if (knew_quota || !account_.assumes_quota()) return;
+  loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
+                                          "assumes a quota of {} MiB; set disk.budget below the real quota",
+                                          account_.size() >> 20));
+}
+
+void DiskKeeper::probe_quota(Instant now) {
+  const std::optional<uint64_t> trial = account_.reserve_beyond_quota();
+  if (!trial || now < probe_at_) return;
+  probe_at_ = now + kProbeQuotaEvery;
+  const uint64_t before = reserve_.bytes();
+  (void)reserve_.resize(*trial);
+  if (reserve_.bytes() == *trial) account_.forget_quota();
+  (void)reserve_.resize(before);
   measure();
 }
 
@@ -156,6 +185,9 @@ bool DiskKeeper::make_room() {
   const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
   const uint64_t kept_for_start = std::min(before, account_.facts().debts.start);
   resize_reserve(open_ ? std::max(before - std::min(before, piece), kept_for_start) : 0);
+  // This comes last, so that the piece counts as spent. A file system that copies on write needs it even for an
+  // overwrite.
+  note_refused_write();
   return reserve_.bytes() < before;
 }
 
@@ -192,9 +224,10 @@ void DiskKeeper::tell_storage() {
   note_fullness();
 }
 
-// Only a budget needs these bytes, since the free space has them anyway. Operators want to see them too.
+// Only a budget or a quota needs these bytes, since the free space has them anyway. Operators want to see them too.
 void DiskKeeper::look_for_held_files(Instant now) {
-  if (state_.options.volume_bytes == 0 || now < walk_at_) return;
+  const bool has_size = state_.options.volume_bytes != 0 || state_.options.disk_budget_bytes != 0;
+  if ((!has_size && !account_.assumes_quota()) || now < walk_at_) return;
   walk_at_ = now + kSecond;
   const uint64_t before = known_file_bytes();
   const bool changed = std::exchange(walked_file_bytes_, before) != before || account_.facts().claimed != 0;

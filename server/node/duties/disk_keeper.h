@@ -42,6 +42,8 @@ class DiskKeeper : NodePart {
   void measure();
   void follow_debts(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
+  void note_refused_write();
+  void probe_quota(Instant now);
   void note_fullness();
   void tell_storage();
   void look_for_held_files(Instant now);
@@ -54,7 +56,8 @@ class DiskKeeper : NodePart {
   bool told_full_ = false;
   bool reclaims_ = false;  // A store compacts a tablet to free room.
   uint64_t noted_log_bytes_ = 0;
-  Instant log_shrank_at_ = 0, regrow_at_ = 0;
+  Instant log_shrank_at_ = 0, regrow_at_ = 0, probe_at_ = 0;
+  uint64_t free_bytes_ = UINT64_MAX;  // As the file system has reported it last.
   uint64_t table_bytes_ = 0, merge_bytes_ = 0, manifest_bytes_ = 0, log_bytes_ = 0, held_bytes_ = 0;
   uint64_t walked_file_bytes_ = UINT64_MAX;  // known_file_bytes() at the last look for held files.
   Instant measure_at_ = 0, count_at_ = 0, walk_at_ = 0, walk_unasked_at_ = 0;

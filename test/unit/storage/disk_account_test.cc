@@ -39,6 +39,44 @@ TEST_CASE("a disk is full when its debts cannot be paid, and until 2 % of it are
   CHECK(volume.with(100, 0, 8950).full());
 }
 
+TEST_CASE("writes resume on a volume that other programs have nearly filled") {
+  SmallVolume volume;
+  CHECK_FALSE(volume.with(50, 1000, 8850).full());
+  CHECK(volume.with(50, 900, 9050).full());
+  CHECK(volume.with(50, 1000, 8940).full());
+  CHECK_FALSE(volume.with(50, 1000, 8850).full());
+}
+
+TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
+  constexpr uint64_t kMiB = 1U << 20;
+  DiskAccount account({.volume = 4000 * kMiB, .reserve_max = UINT64_MAX});
+  const auto measure = [&](uint64_t used, uint64_t reserve, uint64_t free) {
+    account.update(
+        {.free = free * kMiB, .reserve = reserve * kMiB, .used = used * kMiB, .debts = {.merge = 20 * kMiB}});
+  };
+  measure(64, 16, 10);
+  account.note_refused_write();
+  CHECK_FALSE(account.assumes_quota());  // The file system itself says that it is full.
+
+  measure(64, 16, 3900);
+  account.note_refused_write();
+  measure(64, 16, 3900);
+  CHECK(account.full());
+  CHECK(account.size() == 80 * kMiB);
+  CHECK(account.reserve_beyond_quota() == 26 * kMiB);
+
+  SECTION("deletions make room within it") {
+    measure(30, 20, 3930);
+    CHECK(account.room() == 30 * kMiB);
+    CHECK_FALSE(account.reserve_beyond_quota());
+  }
+  SECTION("it has been raised") {
+    account.forget_quota();
+    measure(64, 16, 3900);
+    CHECK_FALSE(account.full());
+  }
+}
+
 TEST_CASE("a budget bounds all files, but not a compaction that frees room") {
   SmallVolume volume(5000);
   CHECK(volume.with(3000, 1000).room() == 1000);
@@ -77,8 +115,8 @@ TEST_CASE("the file of the reserve is taken over, and has the size that it could
   REQUIRE(fs.create_dirs("/data"));
   fs.set_capacity(5000);
   DiskReserve reserve(fs, "/data/RESERVE"), next(fs, "/data/RESERVE");
-  reserve.resize(3000);
-  reserve.resize(6000);
+  CHECK(reserve.resize(3000));
+  CHECK_FALSE(reserve.resize(6000));
   CHECK(reserve.bytes() == 3000);
   next.adopt();
   CHECK(next.bytes() == 3000);
