@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 #include <sys/prctl.h>
-#include <unistd.h>
+#include <sys/types.h>
 
 #include <bit>
 #include <cstddef>
@@ -20,8 +20,8 @@ extern "C" void dallocx(void* memory, int flags) __attribute__((weak));
 namespace cairn::server {
 
 namespace {
-constexpr int kNoThreadCache = 1 << 8;         // MALLOCX_TCACHE_NONE
-constexpr uint64_t kOwnExtentMin = 16u << 10;  // smaller allocations share their pages
+constexpr int kNoThreadCache = 1 << 8;      // MALLOCX_TCACHE_NONE
+constexpr uint64_t kOwnExtentPagesMin = 4;  // smaller allocations share their pages
 constexpr int kClaimRounds = 32;
 
 constexpr int in_arena(unsigned arena) { return static_cast<int>(arena + 1) << 20; }  // MALLOCX_ARENA
@@ -42,7 +42,8 @@ void refresh_figures() {
   (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch);
 }
 
-uint64_t memory_page_bytes() { return static_cast<uint64_t>(sysconf(_SC_PAGESIZE)); }
+// jemalloc counts in pages of its own. On ARM64 they have 64 KiB, even where those of the kernel have 4 KiB.
+uint64_t allocator_page_bytes() { return figure("arenas.page").value_or(0); }
 
 // 4096 stands for all arenas (MALLCTL_ARENAS_ALL).
 AllocatorFacts read_allocator_facts() {
@@ -50,7 +51,7 @@ AllocatorFacts read_allocator_facts() {
   return {.allocated = figure("stats.allocated").value_or(0),
           .active = figure("stats.active").value_or(0),
           .resident = figure("stats.resident").value_or(0),
-          .unused = figure("stats.arenas.4096.pdirty").value_or(0) * memory_page_bytes(),
+          .unused = figure("stats.arenas.4096.pdirty").value_or(0) * allocator_page_bytes(),
           .metadata = figure("stats.metadata").value_or(0)};
 }
 
@@ -65,7 +66,7 @@ std::vector<size_t> sizes_within_purged_extents(unsigned arena) {
     // An allocation takes a page more than its size, and is served from the next size class, a quarter larger.
     const uint64_t mean = figure(prefix + "retained_bytes").value_or(0) / *count;
     const uint64_t size = std::bit_floor(mean * 3 / 4);
-    if (size >= kOwnExtentMin) sizes.insert(sizes.end(), *count, size);
+    if (size >= kOwnExtentPagesMin * allocator_page_bytes()) sizes.insert(sizes.end(), *count, size);
   }
 }
 

@@ -4,6 +4,10 @@
 #include <cmath>
 #include <limits>
 
+#if defined(__aarch64__)
+#include <arm_neon.h>
+#endif
+
 #include "base/assert.h"
 #include "base/codec.h"
 
@@ -17,6 +21,19 @@ constexpr double kExactLengthMin = 1e-100, kExactLengthMax = 1e100;
 // A distance is a sum of at most kDimensionsMax doubles. Its rounding stays far below this share of its terms.
 constexpr double kRoundingOfDistance = 1e-9;
 
+#if defined(__aarch64__)
+// Every ARM64 CPU has NEON, but GCC does not use it for the plain loop at -O2. Two sums keep two multipliers busy.
+int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t groups) {
+  constexpr size_t kLanes = 8;
+  int32x4_t low = vdupq_n_s32(0), high = low;
+  for (size_t i = 0; i < groups * kCodesAtOnce; i += kLanes) {
+    const int16x8_t of_a = vld1q_s16(a + i), of_b = vld1q_s16(b + i);
+    low = vmlal_s16(low, vget_low_s16(of_a), vget_low_s16(of_b));
+    high = vmlal_high_s16(high, of_a, of_b);
+  }
+  return vaddvq_s32(vaddq_s32(low, high));
+}
+#else
 // The compiler turns this loop into the vector instructions of the function that it is inlined into.
 [[gnu::always_inline]] inline int32_t sum_of_products(const int16_t* a, const int16_t* b, size_t groups) {
   int32_t sum = 0;
@@ -27,6 +44,7 @@ constexpr double kRoundingOfDistance = 1e-9;
 int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t groups) {
   return sum_of_products(a, b, groups);
 }
+#endif
 
 #if defined(__x86_64__)
 [[gnu::target("avx2")]] int32_t product_with_avx2(const int16_t* a, const int16_t* b, size_t groups) {
