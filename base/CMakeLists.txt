@@ -1,1 +1,1 @@
-cairn_library(cairn_base DIRS . LIBS PkgConfig::XXHASH fmt::fmt ZOO)
+cairn_library(cairn_base DIRS . LIBS cairn::xxhash ZOO)

@@ -1,10 +1,6 @@
 #include "base/checksum.h"
 
-#if defined(__x86_64__)
-#include <xxh_x86dispatch.h>  // the same sums, with the widest registers that the processor has
-#else
 #include <xxhash.h>
-#endif
 
 #include <array>
 #include <cstring>

@@ -1,26 +1,103 @@
-# External libraries, all from Debian 12. docs/dependencies.md says why each is here.
-find_package(PkgConfig REQUIRED)
+# Finds the external libraries. docs/dependencies.md says why each one is used.
+#
+# A portable cairnd contains all of them except OpenSSL and the C library. That needs static archives which require no newer
+# glibc than 2.34, and Debian 12 has such archives. The tests always use the shared libraries.
+cmake_host_system_information(RESULT host QUERY DISTRIB_INFO)
+set(can_be_portable OFF)
+if("${host_ID} ${host_VERSION_ID}" STREQUAL "debian 12" AND NOT CAIRN_SANITIZE AND NOT CAIRN_FUZZ)
+  set(can_be_portable ON)
+endif()
+option(CAIRN_PORTABLE "Link the libraries into cairnd, so that it starts on other distributions" ${can_be_portable})
+
+# Everything that is missing is reported in one message, so that one command can install it.
+set(missing_libraries)
+set(CAIRN_STATIC_PACKAGES)  # The package and the tarball get the licences of these.
+
+# cairn_find_library(NAME PACKAGE HEADER [NAMES library...] [FOLDERS folder...] [ARCHIVE file])
+# Defines the target cairn::NAME. PACKAGE is its name in Debian, FOLDERS are further places of the header below the include
+# paths, and ARCHIVE replaces the library in a program with the property CAIRN_PORTABLE.
+function(cairn_find_library name package header)
+  cmake_parse_arguments(ARG "" ARCHIVE "NAMES;FOLDERS" ${ARGN})
+  string(TOUPPER CAIRN_${name} prefix)
+  find_path(${prefix}_INCLUDE_DIR ${header} PATH_SUFFIXES ${ARG_FOLDERS})
+  set(library)
+  if(ARG_NAMES)
+    find_library(${prefix}_LIBRARY NAMES ${ARG_NAMES})
+    set(library ${${prefix}_LIBRARY})
+  endif()
+  if(NOT ${prefix}_INCLUDE_DIR OR (ARG_NAMES AND NOT library))
+    set(missing_libraries ${missing_libraries} ${package} PARENT_SCOPE)
+    return()
+  endif()
+  if(CAIRN_PORTABLE AND ARG_ARCHIVE)
+    find_library(${prefix}_ARCHIVE ${ARG_ARCHIVE})
+    if(NOT ${prefix}_ARCHIVE)
+      message(FATAL_ERROR "A portable cairnd needs ${ARG_ARCHIVE}. Configure with -DCAIRN_PORTABLE=OFF to use shared libraries.")
+    endif()
+    set(library $<IF:$<BOOL:$<TARGET_PROPERTY:CAIRN_PORTABLE>>,${${prefix}_ARCHIVE},${library}>)
+    set(CAIRN_STATIC_PACKAGES ${CAIRN_STATIC_PACKAGES} ${package} PARENT_SCOPE)
+  endif()
+  add_library(cairn::${name} INTERFACE IMPORTED)
+  target_include_directories(cairn::${name} INTERFACE ${${prefix}_INCLUDE_DIR})
+  target_link_libraries(cairn::${name} INTERFACE ${library})
+endfunction()
+
+cairn_find_library(cli11 libcli11-dev CLI/CLI.hpp)
+cairn_find_library(curl libcurl4-openssl-dev curl/curl.h)  # A node loads the library when it first needs S3.
+cairn_find_library(fmt libfmt-dev fmt/format.h NAMES fmt)
+cairn_find_library(json nlohmann-json3-dev nlohmann/json.hpp)
+cairn_find_library(lua liblua5.1-0-dev lua.h FOLDERS lua5.1 lua-5.1 NAMES lua5.1-c++ lua5.1 lua-5.1 lua ARCHIVE liblua5.1-c++.a)
+cairn_find_library(lz4 liblz4-dev lz4.h NAMES lz4 ARCHIVE liblz4.a)
+cairn_find_library(protozero libprotozero-dev protozero/pbf_reader.hpp)
+cairn_find_library(re2 libre2-dev re2/re2.h NAMES re2 ARCHIVE libre2.a)
+cairn_find_library(snappy libsnappy-dev snappy.h NAMES snappy ARCHIVE libsnappy.a)
+cairn_find_library(spdlog libspdlog-dev spdlog/spdlog.h)  # One file uses it, so its headers suffice.
+cairn_find_library(uring liburing-dev liburing.h NAMES uring ARCHIVE liburing.a)
+cairn_find_library(utf8proc libutf8proc-dev utf8proc.h NAMES utf8proc ARCHIVE libutf8proc.a)
+cairn_find_library(xxhash libxxhash-dev xxhash.h NAMES xxhash ARCHIVE libxxhash.a)
+cairn_find_library(yaml libyaml-cpp-dev yaml-cpp/yaml.h NAMES yaml-cpp ARCHIVE libyaml-cpp.a)
+cairn_find_library(zlib zlib1g-dev zlib.h NAMES z ARCHIVE libz.a)
+cairn_find_library(zstd libzstd-dev zstd.h NAMES zstd ARCHIVE libzstd.a)
+
+set(boost_release)  # The default Boost of Debian 12 is too old, so its packages have the release in their names.
+if("${host_ID} ${host_VERSION_ID}" STREQUAL "debian 12")
+  set(boost_release 1.81)
+endif()
+# Boost.JSON is linked statically where that is possible, so that cairnd needs no particular release of Boost.
+cairn_find_library(boost libboost${boost_release}-dev boost/unordered/unordered_flat_map.hpp)  # It is new in 1.81.
+cairn_find_library(boost_json libboost-json${boost_release}-dev boost/json.hpp NAMES libboost_json.a boost_json)
+
 find_package(Threads REQUIRED)
-pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
-pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(URING REQUIRED IMPORTED_TARGET liburing)
-# The build as C++ raises errors as exceptions, so destructors run.
-pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
-pkg_check_modules(SNAPPY REQUIRED IMPORTED_TARGET snappy)
-pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
-set_property(TARGET PkgConfig::RE2 PROPERTY INTERFACE_COMPILE_OPTIONS "")  # -pthread would not fit the precompiled headers
-pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
-find_library(BOOST_JSON libboost_json.a REQUIRED)  # Linked statically, so the package needs no particular Boost.
-find_path(PROTOZERO_HEADERS protozero/pbf_reader.hpp REQUIRED)
-pkg_check_modules(JEMALLOC IMPORTED_TARGET jemalloc)
-find_package(fmt REQUIRED)
-find_package(spdlog REQUIRED)
-find_package(yaml-cpp REQUIRED)
-find_package(nlohmann_json REQUIRED)
-find_package(OpenSSL REQUIRED)
-find_package(CLI11 REQUIRED)
+find_package(OpenSSL 3 QUIET)
+if(NOT OPENSSL_FOUND)
+  list(APPEND missing_libraries libssl-dev)
+endif()
+if(missing_libraries)
+  list(JOIN missing_libraries " " missing_libraries)
+  message(FATAL_ERROR "Libraries are missing. On Debian and Ubuntu, install them as root with\n"
+    " apt-get install ${missing_libraries}\n"
+    "On other systems, install their counterparts; docs/operating/installing.md also has ways that need no compiler.")
+endif()
+
+target_link_libraries(cairn::spdlog INTERFACE cairn::fmt)
+target_compile_definitions(cairn::spdlog INTERFACE SPDLOG_FMT_EXTERNAL)
+if(CAIRN_PORTABLE)  # Debian has no archive of fmt, so cairnd compiles that library itself (server/portable).
+  set_property(TARGET cairn::fmt PROPERTY INTERFACE_LINK_LIBRARIES
+    $<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_PORTABLE>>>:${CAIRN_FMT_LIBRARY}>)
+endif()
+
+# Lua raises errors by exceptions only if it was compiled as C++. As C it uses longjmp, which skips our destructors, and
+# an exception of ours that passes through it aborts the node.
+file(STRINGS ${CAIRN_LUA_LIBRARY} lua_throws REGEX __cxa_throw LIMIT_COUNT 1)
+if(NOT lua_throws)
+  set(c_lua ${CAIRN_LUA_LIBRARY})
+  unset(CAIRN_LUA_LIBRARY CACHE)
+  message(FATAL_ERROR "${c_lua} was compiled as C, so an error in a script would abort the node. Cairn needs Lua 5.1 "
+    "compiled as C++, such as liblua5.1-c++ in Debian's liblua5.1-0-dev. -DCAIRN_LUA_LIBRARY=FILE names another library.")
+endif()
+
+# These two are optional.
+if(NOT CAIRN_SANITIZE)
+  cairn_find_library(jemalloc libjemalloc-dev jemalloc/jemalloc.h NAMES jemalloc ARCHIVE libjemalloc_pic.a)
+endif()
 find_package(Catch2 QUIET)
-find_package(Boost 1.81 REQUIRED)

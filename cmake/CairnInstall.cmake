@@ -21,6 +21,17 @@ install(FILES deploy/prometheus.yaml deploy/prometheus-alerts.yaml deploy/grafan
   deploy/systemd/cairn-instance.yaml DESTINATION share/cairn)
 install(DIRECTORY docs/ DESTINATION share/doc/cairn)
 install(FILES deploy/package/copyright DESTINATION share/doc/cairn)
+# The libraries that are linked into cairnd bring their licences along, as Debian has recorded them. Those texts refer to
+# the common licences. deploy/package/copyright has the libraries that consist of headers.
+if(CAIRN_PORTABLE)
+  set(place DESTINATION share/doc/cairn/licenses COMPONENT licenses)
+  foreach(package ${CAIRN_STATIC_PACKAGES} libstdc++-12-dev)
+    install(FILES /usr/share/doc/${package}/copyright RENAME ${package}.txt ${place})
+  endforeach()
+  foreach(license Apache-2.0 GPL-2 GPL-3 LGPL-2.1)
+    install(FILES /usr/share/common-licenses/${license} RENAME ${license}.txt ${place})
+  endforeach()
+endif()
 install(CODE "set(CAIRN_SERVICE_FILES \"${CMAKE_SOURCE_DIR}/deploy/systemd\")")
 install(SCRIPT cmake/InstallService.cmake)
 

@@ -11,10 +11,12 @@ endif()
 find_program(MOLD mold)
 
 add_library(cairn_flags INTERFACE)
-target_link_libraries(cairn_flags INTERFACE fmt::fmt)
+target_link_libraries(cairn_flags INTERFACE cairn::fmt cairn::boost)
 target_include_directories(cairn_flags INTERFACE ${CMAKE_SOURCE_DIR})
-target_compile_options(cairn_flags INTERFACE -Wall -Wextra -Werror -Wnon-virtual-dtor -Woverloaded-virtual
+target_compile_options(cairn_flags INTERFACE -Wall -Wextra -Wnon-virtual-dtor -Woverloaded-virtual
   -fstack-protector-strong -fno-plt -ftls-model=initial-exec -fvisibility-inlines-hidden -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
+# On ARM64, compilers fuse a multiplication with an addition, and char has no sign. Nodes must compute the same on every CPU.
+target_compile_options(cairn_flags INTERFACE -ffp-contract=off -fsigned-char)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(cairn_flags INTERFACE -fno-semantic-interposition)  # else -fPIC forbids most inlining
   target_compile_options(cairn_flags INTERFACE --param=ggc-min-heapsize=1048576)  # GCC collects no garbage below 1 GiB
@@ -62,27 +64,31 @@ elseif(CAIRN_PROFILE STREQUAL "use")
 endif()
 if(CAIRN_PROFILE)
   # The release build judges the warnings. With a profile GCC finds others, which are false.
-  target_compile_options(cairn_flags INTERFACE -Wno-error "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning}>")
-endif()
-
-# The compiler reads the standard headers and fmt once, for all targets.
-if(CAIRN_UNITY)
-  file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/common_headers.cc CONTENT "")
-  add_library(cairn_common_headers OBJECT ${CMAKE_BINARY_DIR}/common_headers.cc)
-  target_link_libraries(cairn_common_headers PRIVATE cairn_flags)
-  target_precompile_headers(cairn_common_headers PRIVATE ${CMAKE_SOURCE_DIR}/cmake/common_headers.h)
+  set(CMAKE_COMPILE_WARNING_AS_ERROR OFF)
+  target_compile_options(cairn_flags INTERFACE "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:CAIRN_COLD>>>:${tuning}>")
 endif()
 
 # cairn_cold(TARGET)
-# No command of a client runs through this target, so it is compiled quickly and not well. The package has it
-# optimized, but without a profile.
+# No command of a client runs through this target, so it is compiled quickly and not well. The tuned build has it
+# optimized, but without a profile. Call this before cairn_unity().
 function(cairn_cold target)
   set_target_properties(${target} PROPERTIES CAIRN_COLD ON CXX_COMPILER_LAUNCHER "${CAIRN_LAUNCHER}")
-  # -Og does not fit headers that were precompiled without any optimization.
   if(NOT CAIRN_PROFILE AND CMAKE_BUILD_TYPE MATCHES "^(Release|RelWithDebInfo|MinSizeRel|Debug)$")
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Og -Wno-maybe-uninitialized>)
   endif()
 endfunction()
+
+# The compiler reads the standard headers and fmt once for all targets. GCC 14 rejects headers that were precompiled with
+# -O2 in a file with less optimization, so the cold targets have their own.
+if(CAIRN_UNITY)
+  file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/common_headers.cc CONTENT "")
+  foreach(target cairn_common_headers cairn_cold_headers)
+    add_library(${target} OBJECT ${CMAKE_BINARY_DIR}/common_headers.cc)
+    target_link_libraries(${target} PRIVATE cairn_flags)
+    target_precompile_headers(${target} PRIVATE ${CMAKE_SOURCE_DIR}/cmake/common_headers.h)
+  endforeach()
+  cairn_cold(cairn_cold_headers)
+endif()
 
 # cairn_is_below(RESULT FILE folder...)
 # Whether the file lies in or below one of the folders, which are named from the current one.
@@ -108,7 +114,12 @@ function(cairn_unity target)
     return()
   endif()
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
-  target_precompile_headers(${target} REUSE_FROM cairn_common_headers)
+  get_target_property(is_cold ${target} CAIRN_COLD)
+  if(is_cold)
+    target_precompile_headers(${target} REUSE_FROM cairn_cold_headers)
+  else()
+    target_precompile_headers(${target} REUSE_FROM cairn_common_headers)
+  endif()
   get_target_property(type ${target} TYPE)
   if(type STREQUAL "EXECUTABLE")
     target_compile_options(${target} PRIVATE -fPIC)  # as the precompiled headers
@@ -179,6 +190,7 @@ function(cairn_library name)
     elseif(part STREQUAL "planted")
       cairn_unity(${name}_${part} ${ARG_PLANTED_UNITS})
     else()
+      cairn_cold(${name}_${part})
       cairn_unity(${name}_${part})
     endif()
     list(APPEND objects $<TARGET_OBJECTS:${name}_${part}>)
@@ -187,14 +199,11 @@ function(cairn_library name)
       list(APPEND zoo_objects $<TARGET_OBJECTS:${name}_${part}>)
     endif()
   endforeach()
-  if(cold)
-    cairn_cold(${name}_cold)
-  endif()
   add_library(${name} STATIC ${objects})
   target_link_libraries(${name} PUBLIC cairn_flags ${ARG_DEPS} ${ARG_LIBS})
   if(ARG_ZOO)
     list(TRANSFORM ARG_DEPS APPEND _zoo)
-    add_library(${name}_zoo STATIC ${planted} ${zoo_objects})
+    add_library(${name}_zoo STATIC EXCLUDE_FROM_ALL ${planted} ${zoo_objects})
     target_compile_definitions(${name}_zoo PUBLIC CAIRN_ZOO=1)
     target_link_libraries(${name}_zoo PUBLIC cairn_flags ${ARG_DEPS} ${ARG_LIBS})
     cairn_unity(${name}_zoo ${ARG_PLANTED_UNITS})
@@ -206,7 +215,7 @@ endfunction()
 # cold part come first.
 function(cairn_link_node target)
   target_link_libraries(${target} PRIVATE cairn_base cairn_storage cairn_consensus cairn_sharding ${ARGN})
-  if(JEMALLOC_FOUND AND NOT CAIRN_SANITIZE)
-    target_link_libraries(${target} PRIVATE PkgConfig::JEMALLOC)
+  if(TARGET cairn::jemalloc)
+    target_link_libraries(${target} PRIVATE cairn::jemalloc)
   endif()
 endfunction()

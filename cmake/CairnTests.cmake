@@ -94,7 +94,7 @@ function(cairn_test name folder seconds)
   cmake_parse_arguments(ARG CLOCKS "" UNITS ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*.cc)
   add_executable(${name} ${sources})
-  target_link_libraries(${name} PRIVATE ${ARG_UNPARSED_ARGUMENTS} cairn_source_tree Catch2::Catch2WithMain)
+  target_link_libraries(${name} PRIVATE ${ARG_UNPARSED_ARGUMENTS} cairn_source_tree cairn_catch)
   target_compile_definitions(${name} PRIVATE CATCH_CONFIG_FAST_COMPILE)  # An exception ends its case, not only its check.
   cairn_cold(${name})  # optimizing the assertions takes longer than running them
   cairn_unity(${name} ${ARG_UNITS})

@@ -8,12 +8,13 @@ JOBS=${JOBS:-$(nproc)}
 source "$ROOT/scripts/build_progress.sh"
 
 # shellcheck disable=SC2034  # used by those that source this
-# What compiling and linking cairnd needs. docs/dependencies.md says why each library is here.
+# What compiling and linking cairnd needs. docs/dependencies.md says why each library is here. mold and ccache only save time.
+# A|B stands for the first of these that apt offers: the default Boost of Debian 12 is too old.
 BUILD_PACKAGES=(
-  g++ cmake ninja-build mold ccache pkg-config
-  libboost1.81-dev libspdlog-dev libfmt-dev libyaml-cpp-dev nlohmann-json3-dev
+  g++ cmake ninja-build mold ccache
+  'libboost1.81-dev|libboost-dev' 'libboost-json1.81-dev|libboost-json-dev' libspdlog-dev libfmt-dev libyaml-cpp-dev nlohmann-json3-dev
   liblz4-dev libzstd-dev libxxhash-dev libssl-dev libcli11-dev libjemalloc-dev liburing-dev liblua5.1-0-dev
-  libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev libboost-json1.81-dev libutf8proc-dev
+  libsnappy-dev libprotozero-dev libre2-dev zlib1g-dev libcurl4-openssl-dev libutf8proc-dev
 )
 # shellcheck disable=SC2034
 # What scripts/package needs beside those: it names the libraries that cairnd was linked with.
@@ -22,7 +23,7 @@ PACKAGE_PACKAGES=(dpkg-dev file)
 # What scripts/test needs: the test library, the peer of the differential test and its tools, what the process tests look at
 # processes and networks with, and judges of metrics, schemas and distances.
 TEST_PACKAGES=(
-  catch2 git python3 redis-server redis-tools python3-redis strace iproute2 nftables procps util-linux curl jq
+  'libcatch2-dev|catch2' git python3 redis-server redis-tools python3-redis strace iproute2 nftables procps util-linux mount curl jq
   prometheus python3-jsonschema python3-yaml python3-numpy
 )
 # shellcheck disable=SC2034
@@ -40,8 +41,8 @@ CI_PACKAGES=(
   python3-botocore  # the judge of signatures for S3
 )
 # shellcheck disable=SC2034
-# What `scripts/test deep` adds: the compiler with libFuzzer, and the engines that cairn-bench compares ours with.
-DEEP_PACKAGES=(clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev)
+# What `scripts/test deep` adds: the compiler with libFuzzer, and the engines that cairn-bench compares ours with, and file systems.
+DEEP_PACKAGES=(clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev btrfs-progs e2fsprogs)
 # shellcheck disable=SC2034
 # What scripts/bench compares with, and counts instructions with.
 BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools etcd-server etcd-client librocksdb-dev libleveldb-dev rocksdb-tools fio valgrind)
@@ -49,44 +50,70 @@ BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools etcd-server e
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "${0##*/}" "$*" >&2; exit 1; }
 
-as_root() {
-  if [[ $(id -u) -eq 0 ]]; then
-    "$@"
-  elif command -v sudo >/dev/null; then
-    sudo "$@"
-  else
-    die "needs root or sudo for: $*"
-  fi
+is_root() { [[ $(id -u) -eq 0 ]]; }
+as_root() { if is_root; then "$@"; else sudo "$@"; fi; }
+
+# Whether packages can be installed here. sudo may ask for a password only if somebody is there to type it.
+can_install() {
+  command -v apt-get >/dev/null || return 1
+  is_root || { command -v sudo >/dev/null && { sudo -n true || { [[ -t 0 ]] && sudo -v; }; } 2>/dev/null; }
 }
 
+is_installed() { [[ $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) == installed ]]; }
+is_offered() { [[ $(LC_ALL=C apt-cache policy "$1" 2>/dev/null) =~ Candidate:\ [0-9] ]]; }
+
+# missing_packages PACKAGE...: prints those that are not installed. Of A|B it takes the first one that apt offers.
 missing_packages() {
-  local package
-  for package in "$@"; do
-    [[ $(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null) == installed ]] || printf '%s\n' "$package"
+  local wanted names name chosen
+  for wanted in "$@"; do
+    IFS='|' read -ra names <<<"$wanted"
+    chosen=${names[-1]}
+    for name in "${names[@]::${#names[@]}-1}"; do
+      if is_installed "$name" || is_offered "$name"; then
+        chosen=$name
+        break
+      fi
+    done
+    is_installed "$chosen" || printf '%s\n' "$chosen"
   done
 }
 
-# install_packages PACKAGE... : those that are missing, without questions. A package never starts its service here, and
-# a Redis, Prometheus or etcd server that was not there before is not left switched on for the next boot either.
+# install_packages PACKAGE...: installs those that are missing, without questions. Where that is not possible it says what is
+# missing and goes on: the programs may have come another way, and CMake or the test that needs one names what it lacks.
 install_packages() {
-  command -v dpkg-query >/dev/null || die "this is not Debian; install the counterparts of: $*"
-  local missing guard=/usr/sbin/policy-rc.d
+  local missing
   mapfile -t missing < <(missing_packages "$@")
-  if [[ ${#missing[@]} -eq 0 ]]; then
-    return 0
+  [[ ${#missing[@]} -gt 0 ]] || return 0
+  if can_install; then
+    install_with_apt "$@"
+  elif command -v apt-get >/dev/null; then
+    say "These packages are missing, and only root can install them. Trying without them."
+    say "  apt-get update && apt-get install --no-install-recommends ${missing[*]}"
+  else
+    say "This system has no apt, so nothing is installed. If something is missing below, install the counterparts of these packages:"
+    say "  ${missing[*]}"
   fi
-  say "installing ${#missing[@]} packages: ${missing[*]}"
-  local log
+}
+
+# A package never starts its service here, and a Redis, Prometheus or etcd server that was not there before is not left
+# switched on for the next boot either.
+install_with_apt() {
+  local log package missing=() guard=/usr/sbin/policy-rc.d
   log=$(mktemp /tmp/cairn-packages.XXXXXX)
-  if ! (
+  # One source that cannot be reached is no reason to give up, since the others may have all that is needed.
+  as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q </dev/null >"$log" 2>&1 || tail -n 5 "$log" >&2
+  for package in $(missing_packages "$@"); do
+    if is_offered "$package"; then missing+=("$package"); else say "apt does not offer $package; trying without it"; fi
+  done
+  [[ ${#missing[@]} -eq 0 ]] || say "installing ${#missing[@]} packages: ${missing[*]}"
+  if [[ ${#missing[@]} -gt 0 ]] && ! (
     if [[ ! -e $guard ]]; then
       trap 'as_root rm -f "$guard"' EXIT
       printf '#!/bin/sh\nexit 101\n' | as_root tee "$guard" >/dev/null
       as_root chmod 755 "$guard"
     fi
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q &&
-      as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}"
-  ) </dev/null >"$log" 2>&1; then
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${missing[@]}"
+  ) </dev/null >>"$log" 2>&1; then
     tail -n 20 "$log" >&2
     die "apt-get failed; its whole output is in $log"
   fi
@@ -97,6 +124,12 @@ install_packages() {
       as_root systemctl disable --now "${service#*:}" >/dev/null 2>&1 || true
     fi
   done
+}
+
+# Installs what building needs. A user who has all of it is not asked for a password because of an optional tool.
+install_build_packages() {
+  is_root || ! (configure release) 2>/dev/null || return 0
+  install_packages "${BUILD_PACKAGES[@]}"
 }
 
 # Node.js is taken from wherever it is: its distributions disagree about which package has npm.
@@ -114,10 +147,14 @@ build_jobs() {
 }
 
 # configure PRESET [option...], then build PRESET [target...]. Ninja's output is shown only when it fails.
+# Warnings are errors only with CAIRN_WERROR=ON, which .ci/run sets: a newer compiler must not stop a user's build.
 configure() {
-  local log
+  local log tool
+  for tool in c++:g++ cmake:cmake ninja:ninja-build; do
+    [[ $tool == c++:* && -n ${CXX:-} ]] || command -v "${tool%:*}" >/dev/null || die "${tool%:*} is missing; its package is ${tool#*:}"
+  done
   log=$(mktemp /tmp/cairn-configure.XXXXXX)
-  if ! (cd "$ROOT" && cmake --preset "$@") >"$log" 2>&1; then
+  if ! (cd "$ROOT" && cmake --preset "$@" "-DCMAKE_COMPILE_WARNING_AS_ERROR=${CAIRN_WERROR:-OFF}") >"$log" 2>&1; then
     cat "$log" >&2
     rm -f "$log"
     die "configuring $1 failed"

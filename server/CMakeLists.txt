@@ -12,15 +12,15 @@ cairn_library(cairn_server_core
   UNITS "commands/json commands/bloom commands/search commands/series" "commands resp lua prometheus" "session call replica"
     coordination
   PLANTED_UNITS "ranges cluster coordination"
-  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS fmt::fmt OpenSSL::Crypto PkgConfig::LUA
-  PkgConfig::SNAPPY PkgConfig::RE2 PkgConfig::UTF8PROC ${BOOST_JSON} ZOO)
+  DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS OpenSSL::Crypto cairn::lua
+  cairn::snappy cairn::protozero cairn::re2 cairn::utf8proc cairn::boost_json ZOO)
 
 if(NOT CAIRN_FUZZ)
   file(GLOB_RECURSE shell_sources CONFIGURE_DEPENDS observe/*.cc runtime/*.cc tls/*.cc net/*.cc)
   add_library(cairn_server_shell STATIC ${shell_sources})
   target_compile_definitions(cairn_server_shell PUBLIC BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION
     BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_DISABLE_BOOST_DATE_TIME)
-  target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config spdlog::spdlog fmt::fmt PkgConfig::URING
+  target_link_libraries(cairn_server_shell PUBLIC cairn_server_core cairn_config cairn::spdlog cairn::uring
     OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
   cairn_unity(cairn_server_shell)
 
@@ -36,11 +36,20 @@ if(NOT CAIRN_FUZZ)
   file(GLOB_RECURSE admin_sources CONFIGURE_DEPENDS http/*.cc admin/*.cc daemon/*.cc cli/*.cc client/*.cc transfer/*.cc
     backup/*.cc)
   add_library(cairn_server_admin STATIC ${admin_sources} ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc)
-  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell nlohmann_json::nlohmann_json CLI11::CLI11 yaml-cpp
-    PkgConfig::ZLIB PkgConfig::CURL)
-  cairn_unity(cairn_server_admin cli "transfer backup client")
+  target_link_libraries(cairn_server_admin PUBLIC cairn_server_shell cairn::json cairn::cli11 cairn::yaml
+    cairn::zlib cairn::curl)
   cairn_cold(cairn_server_admin)
+  cairn_unity(cairn_server_admin cli "transfer backup client")
 
   add_executable(cairnd main.cc)
   cairn_link_node(cairnd cairn_server_shell cairn_server_core cairn_server_admin)
+  if(CAIRN_PORTABLE)
+    set_target_properties(cairnd PROPERTIES CAIRN_PORTABLE ON)
+    target_sources(cairnd PRIVATE portable/arc4random.cc portable/fmt_library.cc)
+    # libgcc stays shared, because its archive needs glibc 2.35.
+    target_link_options(cairnd PRIVATE -static-libstdc++)
+    if(TARGET cairn::jemalloc)  # Cairn refers to it only weakly, which takes nothing out of an archive.
+      target_link_options(cairnd PRIVATE LINKER:-u,mallctl)
+    endif()
+  endif()
 endif()

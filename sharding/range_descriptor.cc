@@ -190,7 +190,8 @@ std::string bounds_text(const RangeDescriptor& range) {
   if (!is_ordered(range.keyspace_id))
     return "slots " + std::to_string(range.first_slot) + "-" + std::to_string(range.last_slot);
   const auto end = key_of_bound(range.end_key);
-  return "keys from " + quoted(key_of_bound(range.start_key).value_or("")) + (end ? " below " + quoted(*end) : " on");
+  return "keys from " + sharding::quoted(key_of_bound(range.start_key).value_or("")) +
+         (end ? " below " + sharding::quoted(*end) : " on");
 }
 
 std::string quoted(std::string_view key) {

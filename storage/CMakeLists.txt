@@ -1,2 +1,2 @@
 cairn_library(cairn_storage DIRS io log memtable sstable version compaction cache census tablet UNITS "compaction version log"
-  DEPS cairn_base LIBS PkgConfig::LZ4 PkgConfig::ZSTD Threads::Threads ZOO)
+  DEPS cairn_base LIBS cairn::lz4 cairn::zstd Threads::Threads ZOO)

@@ -1,10 +1,6 @@
 #include "storage/io/file_hash.h"
 
-#if defined(__x86_64__)
-#include <xxh_x86dispatch.h>  // This header gives the same sums, with the widest registers that the processor has.
-#else
 #include <xxhash.h>
-#endif
 
 namespace cairn::storage {
 

@@ -5,10 +5,11 @@ add_executable(cairn-bench main.cc compaction_tablets.cc engine.cc engine_before
   ${CMAKE_SOURCE_DIR}/server/runtime/control_groups.cc ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc
   ${CMAKE_SOURCE_DIR}/server/runtime/uring_reads.cc)
 add_library(cairn_growth OBJECT growth.cc growth_keys.cc growth_node.cc ../sim/crossing/command.cc ../sim/crossing/command_draw.cc)
+cairn_cold(cairn_growth)
 target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node
 target_link_libraries(cairn_growth PRIVATE cairn_server_core)
 cairn_unity(cairn_growth)
-cairn_link_node(cairn-bench cairn_growth cairn_server_core PkgConfig::URING OpenSSL::Crypto)
+cairn_link_node(cairn-bench cairn_growth cairn_server_core cairn::uring OpenSSL::Crypto)
 # What the engine is compared with. Both libraries are linked into this program only.
 foreach(peer rocksdb leveldb)
   string(TOUPPER ${peer} upper)

@@ -7,7 +7,7 @@ add_executable(cairn-torture main.cc)
 target_link_libraries(cairn-torture PRIVATE cairn_histories)
 if(Catch2_FOUND)
   add_executable(test_torture history_test.cc)
-  target_link_libraries(test_torture PRIVATE cairn_histories Catch2::Catch2WithMain)
+  target_link_libraries(test_torture PRIVATE cairn_histories cairn_catch)
   set(cases)
   if(CAIRN_SANITIZE STREQUAL "thread")
     set(cases "*real threads")  # The other cases have one thread.

@@ -166,7 +166,9 @@ std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
   const Extent rows{kLatitude, center.latitude, half_height / kEarthRadius / kRadiansPerDegree};
   const double narrowest = std::cos((std::fabs(center.latitude) + rows.reach) * kRadiansPerDegree);
   const Extent columns{kLongitude, center.longitude, half_width / kEarthRadius / narrowest / kRadiansPerDegree};
-  int bits = bits_for(box ? std::hypot(half_width, half_height) : half_width, center.latitude);
+  // std::hypot would make the binary need glibc 2.35.
+  int bits =
+      bits_for(box ? std::sqrt(half_width * half_width + half_height * half_height) : half_width, center.latitude);
   if (bits > 1 && !(rows.within_neighbours(bits) && columns.within_neighbours(bits))) --bits;
   const double width = std::ldexp(1, 2 * (kBits - bits));
   // Unsorted answers, and COUNT ANY, follow this order.

@@ -37,6 +37,17 @@ exec env -i container=test PATH=/usr/sbin:/usr/bin:/sbin:/bin \
   setpriv --bounding-set=-sys_time,-sys_module,-sys_rawio,-syslog /lib/systemd/systemd --show-status=no
 """
 
+# ENTER SYSTEM USER COMMAND...: the root becomes a mount point, since `unshare -m` inside needs one.
+ENTER = """
+root=$1 user=$2
+shift 2
+mount --bind "$root" "$root"
+mount -t proc proc "$root/proc"
+mount --rbind /sys "$root/sys"
+mount --rbind /dev "$root/dev"
+exec chroot --userspec="$user" "$root" "$@"
+"""
+
 
 def run(command, **options):
     return subprocess.run(command, capture_output=True, text=True, timeout=600, stdin=subprocess.DEVNULL, **options)
@@ -64,11 +75,18 @@ def archives():
 class System:
     """A Debian with nothing but its essential packages and apt."""
 
-    def __init__(self, root):
+    def __init__(self, root, release=None):
+        """`release` is a code name, by default that of this machine."""
         self.root = root
-        release, sources = archives()
+        own, sources = archives()
+        release = release or own
+        sources = [source.replace(" " + own, " " + release) for source in sources if release == own or " %s " % own in source]
         must(["mmdebstrap", "--mode=root", "--variant=apt", "--skip=cleanup/apt/lists", "--dpkgopt=force-unsafe-io",
               "--aptopt=Acquire::Languages \"none\"", release, root, *sources])
+
+    def prefix(self, user="0:0"):
+        """The words before a command that runs in this system, with /proc, /sys and /dev in a mount namespace of its own."""
+        return ["unshare", "--mount", "sh", "-ec", ENTER, "sh", self.root, user]
 
     def run(self, *command):
         return run(["chroot", self.root, *command], env=ENVIRONMENT)
