@@ -1,28 +1,39 @@
 # The image of one node. From the top of the repository:
 #   docker build -f deploy/Dockerfile -t cairn .
 # With --build-arg PACKAGE=build/package/cairn_VERSION_amd64.deb it takes cairnd from that package, and compiles nothing.
+# With --build-arg TUNED=1 it compiles twice, the second time with the profile of a training run, as scripts/package does.
 FROM debian:12-slim AS build
 ARG PACKAGE=
 WORKDIR /src
 # What building needs changes seldom: a layer of its own.
 COPY scripts/lib.sh scripts/build_progress.sh scripts/
 RUN [ -n "$PACKAGE" ] || bash -c 'source scripts/lib.sh && install_packages "${BUILD_PACKAGES[@]}"'
+ARG TUNED=
+# .dockerignore leaves the documents out. After a change to the source, ccache has the units that it does not touch.
 COPY . .
-RUN if [ -n "$PACKAGE" ]; then dpkg-deb --extract "$PACKAGE" /tmp/package && cp /tmp/package/usr/bin/cairnd /cairnd; \
-    else bash -c 'source scripts/lib.sh && build_tuned' && strip -o /cairnd build/tuned/cairnd; fi
+RUN --mount=type=cache,target=/root/.cache/ccache set -e; mkdir -p /out/share/doc/cairn; \
+    if [ -n "$PACKAGE" ]; then \
+      dpkg-deb --extract "$PACKAGE" /tmp/package; \
+      cp /tmp/package/usr/bin/cairnd /out; cp -r /tmp/package/usr/share/doc/cairn/licenses /out/share/doc/cairn; \
+    else \
+      if [ -n "$TUNED" ]; then preset=tuned step=build_tuned; else preset=release step="build release cairnd"; fi; \
+      bash -c "source scripts/lib.sh && $step"; \
+      strip -o /out/cairnd "build/$preset/cairnd"; cmake --install "build/$preset" --component licenses --prefix /out; \
+      rm -rf build; \
+    fi
 
 FROM debian:12-slim
-# The shared libraries that cairnd needs, and nothing else.
+# cairnd contains its other libraries. It loads libcurl for backups in S3.
 RUN apt-get update -q \
- && apt-get install -q -y --no-install-recommends \
-      libfmt9 libjemalloc2 liblua5.1-0 liblz4-1 libspdlog1.10 libssl3 liburing2 libxxhash0 libyaml-cpp0.7 libzstd1 \
-      libre2-9 libsnappy1v5 libutf8proc2 zlib1g libcurl4 ca-certificates \
+ && apt-get install -q -y --no-install-recommends libssl3 libcurl4 ca-certificates \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --system --gid 637 cairn \
  && useradd --system --uid 637 --gid cairn --home-dir /data --no-create-home --shell /usr/sbin/nologin cairn \
- && install -d -o cairn -g cairn -m 0700 /data /authority \
+ && install -d -o cairn -g cairn -m 0700 /data /authority /backups \
+ && install -d -o cairn -g cairn -m 0755 /client \
  && install -d -o cairn -g cairn -m 0750 /secrets
-COPY --from=build /cairnd /usr/local/bin/cairnd
+COPY --from=build /out/cairnd /usr/local/bin/cairnd
+COPY --from=build /out/share/doc/cairn /usr/share/doc/cairn
 COPY deploy/compose/make-config /usr/local/bin/cairn-make-config
 COPY deploy/container.yaml /etc/cairn/cairn.yaml
 COPY deploy/package/copyright /usr/share/doc/cairn/copyright

@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
 """The Debian package, as its user gets it: made by scripts/package from a clone, installed on a bare Debian without the
 checkout, and run as a service by three machines, with the commands of docs/operating/installing.md. Needs root, and the package mirror
-that this machine has.
+that this machine has. The tarball runs there as an ordinary user. Both are tried on this machine's release, and on Debian 13.
 """
+import filecmp
+import glob
 import os
 import re
 import shlex
 import shutil
+import subprocess
 import time
 
-from harness.cluster import BINARY, ROOT, expect, need_root, wait_for
-from harness.machine import Machine, Switch, System, must
+from harness.cluster import BINARY, ROOT, Skipped, expect, need_root, wait_for
+from harness.machine import ENVIRONMENT, Machine, Switch, System, archives, must
+from harness.network import Namespace
 from harness.resp import Client
 from harness.runner import Runner
 
@@ -31,10 +35,9 @@ def make_package(workspace):
     clone = os.path.join(workspace.path, "clone")
     must(["git", "clone", "--quiet", "file://" + ROOT, clone])
     package = must([os.path.join(clone, "scripts", "package"), "quick"]).splitlines()[-1]
-    kept = os.path.join(workspace.path, os.path.basename(package))
-    shutil.move(package, kept)
+    kept = shutil.move(os.path.dirname(package), workspace.path)
     shutil.rmtree(clone)
-    return kept
+    return os.path.join(kept, os.path.basename(package))
 
 
 def contents(package):
@@ -42,7 +45,7 @@ def contents(package):
     version = must([BINARY, "version"]).split()[1]
     expect(fields["Package"] == "cairn" and fields["Version"] == version, "name and version: %s" % fields)
     needed = {d.split()[0] for d in fields["Depends"].split(", ")}
-    expect({"adduser", "libc6", "libssl3", "libjemalloc2", "liblua5.1-0", "liburing2", "libre2-9", "libsnappy1v5"} <= needed, "Depends: %s" % fields["Depends"])
+    expect({"adduser", "libc6", "libcurl4"} <= needed and any(name.startswith("libssl3") for name in needed), "Depends: %s" % fields["Depends"])
     files = {}
     for line in must(["dpkg-deb", "--contents", package]).splitlines():
         mode, owner, _, _, _, name = line.split(None, 5)
@@ -56,6 +59,49 @@ def contents(package):
         expect(name in files, "the package lacks %s" % name)
     expect(must(["dpkg-deb", "--info", package, "conffiles"]).split() == [FILE], "conffiles")
     print("  %s: %.1f MB, %d files" % (os.path.basename(package), os.path.getsize(package) / 1e6, len(files)), flush=True)
+
+
+# ---- the tarball ----
+
+def unpack_tarball(package, system):
+    """Checks the tarball that was made with the package, and returns its folder as the system sees it."""
+    folder = os.path.dirname(package)
+    [tarball] = glob.glob(folder + "/*.tar.gz")
+    must(["sha256sum", "--check", tarball + ".sha256", package + ".sha256"], cwd=folder)
+    must(["tar", "-C", system.root + "/opt", "-xf", tarball])
+    [unpacked] = glob.glob(system.root + "/opt/cairn-*")
+    must(["dpkg-deb", "--extract", package, folder + "/package"])
+    expect(filecmp.cmp(unpacked + "/cairnd", folder + "/package/usr/bin/cairnd", False), "the tarball has another binary than the package")
+    needed = set(re.findall(r"\(NEEDED\).*\[(?!ld-linux)(.*)\]", must(["readelf", "--dynamic", unpacked + "/cairnd"])))
+    expect(needed == {"libc.so.6", "libm.so.6", "libgcc_s.so.1", "libssl.so.3", "libcrypto.so.3"}, "it needs %s" % sorted(needed))
+    versions = must(["readelf", "--version-info", unpacked + "/cairnd"])
+    for library, newest in (("GLIBC", (2, 34)), ("OPENSSL", (3, 0)), ("GCC", (4, 3))):
+        found = max(tuple(map(int, version)) for version in re.findall(r"Name: %s_(\d+)\.(\d+)" % library, versions))
+        expect(found <= newest, "it needs %s %d.%d" % (library, *found))
+    licenses = " ".join(os.listdir(unpacked + "/licenses"))
+    for library in ("jemalloc", "lua", "lz4", "re2", "snappy", "stdc++", "uring", "utf8proc", "xxhash", "yaml", "zlib", "zstd"):
+        expect(library in licenses, "the licence of %s is missing: %s" % (library, licenses))
+    for name in ("copyright", "cairn-make-secrets", "systemd/cairn.service", "docs/operating/installing.md"):
+        expect(os.path.exists(os.path.join(unpacked, name)), "the tarball lacks %s" % name)
+    print("  %s: %.1f MB" % (os.path.basename(tarball), os.path.getsize(tarball) / 1e6), flush=True)
+    return unpacked.removeprefix(system.root)
+
+
+def demo_without_root(system, folder):
+    network = Namespace()
+    command = [*network.prefix, *system.prefix("65534:65534"), "sh", "-c", 'cd /tmp && exec "$0/cairnd" demo', folder]
+    with subprocess.Popen(command, env=ENVIRONMENT, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as demo:
+        try:
+            lines = []
+            expect(any(lines.append(line) or line.startswith("READY") for line in demo.stdout), "the demo has ended: %s" % lines)
+            with network.inside(), Client(6379) as first, Client(6380) as second, Client(6381) as third:
+                expect(first("EVAL", "return redis.call('SET', KEYS[1], 'yes')", 1, "unpacked") == b"OK", "a script")
+                expect(second("GET", "unpacked") == third("GET", "unpacked") == b"yes", "GET through the other nodes")
+                expect(re.search(rb"allocator_allocated:[1-9]", first("INFO", "memory")), "jemalloc is not the allocator")
+        finally:
+            demo.terminate()
+            network.end()
+    shutil.rmtree(system.root + "/tmp/cairn-demo")
 
 
 # ---- as a service ----
@@ -158,12 +204,18 @@ def check_out(root):
     shutil.copy(BINARY, root + "/checkout/build/release/cairnd")
 
 
-def package(workspace):
+def package(workspace, release=None):
     need_root("bare systems")
+    is_portable = archives()[0] == "bookworm"
+    if release and not is_portable:
+        raise Skipped("only Debian 12 builds a package for other releases")
     made = make_package(workspace)
     contents(made)
     began = time.monotonic()
-    system = System(os.path.join(workspace.path, "system"))
+    system = System(os.path.join(workspace.path, "system"), release)
+    if is_portable:
+        system.apt("install", "libssl3")
+        demo_without_root(system, unpack_tarball(made, system))
     shutil.copy(made, system.root)
     system.apt("install", "/" + os.path.basename(made))
     expect(system.must("stat", "-c", "%U %a", "/var/lib/cairn").split() == ["cairn", "700"], "the data directory")
@@ -205,6 +257,7 @@ def main():
     runner = Runner(__doc__, time_limit_s=800)  # It builds the last commit, which ccache may not have.
     for check in (cmake_install, package):
         runner.check("package_" + check.__name__, check)
+    runner.check("package_on_debian_13", lambda workspace: package(workspace, "trixie"))
     runner.finish()
 
 
