@@ -1,6 +1,7 @@
 #include "server/cli/cert_commands.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 

@@ -1,6 +1,7 @@
 #include "server/cli/command_pages.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,6 +1,7 @@
 #include "server/cli/reference_tables.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <set>
 #include <sstream>

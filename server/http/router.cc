@@ -1,6 +1,7 @@
 #include "server/http/router.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,6 +1,7 @@
 #include "server/tls/authority.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/rand.h>
 
 #include <algorithm>

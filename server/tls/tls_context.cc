@@ -1,6 +1,7 @@
 #include "server/tls/tls_context.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

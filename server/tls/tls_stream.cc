@@ -1,6 +1,7 @@
 #include "server/tls/tls_stream.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>

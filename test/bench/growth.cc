@@ -1,6 +1,7 @@
 // cairn-bench growth: every command at two sizes, beside the cost that its table declares. It counts steps, so each run
 // prints the same. Each command runs in a forked copy of the node, and so finds the keys as they were made.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -8,6 +8,7 @@
 //   rivals     of two SETs at one moment, one wins with its value and its expiry
 //   heirs      a counter that begins in a key that has expired stays, also while that is purged
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

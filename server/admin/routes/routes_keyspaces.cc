@@ -1,5 +1,6 @@
 // Keyspaces: how they are listed, created, changed and deleted.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

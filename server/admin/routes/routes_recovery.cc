@@ -1,5 +1,6 @@
 // Going on after most copies of some ranges are lost for good.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <ranges>
 

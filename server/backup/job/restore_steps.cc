@@ -1,6 +1,7 @@
 // The steps of a restore: check, make or empty keyspaces, write keys, prove them, and then libraries, users and
 // indexes.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "base/text.h"
 #include "server/backup/cipher.h"

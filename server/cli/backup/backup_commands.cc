@@ -1,6 +1,7 @@
 #include "server/cli/backup/backup_commands.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 #include "server/cli/lab/lab_client.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

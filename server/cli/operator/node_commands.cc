@@ -1,5 +1,6 @@
 // cairnd node ...
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

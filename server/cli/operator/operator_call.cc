@@ -1,6 +1,7 @@
 #include "server/cli/operator/operator_call.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

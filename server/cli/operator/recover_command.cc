@@ -1,5 +1,6 @@
 // cairnd recover: every survivor is asked before the first one is told.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

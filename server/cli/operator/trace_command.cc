@@ -1,5 +1,6 @@
 // cairnd trace: runs a command behind CAIRN.TRACE, and prints its steps as a waterfall.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>

@@ -1,6 +1,7 @@
 #include "server/cluster/planner/advice.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,7 @@
 #include "server/cluster/planner/cluster_health.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cstdlib>

@@ -1,6 +1,7 @@
 #include "server/transfer/live/source_pause.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace cairn::server::transfer {
 namespace {

@@ -1,6 +1,7 @@
 #include "test/sim/steady/life.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>

@@ -1,6 +1,7 @@
 #include "server/cli/lab/bench/bench_arguments.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <functional>

@@ -1,6 +1,7 @@
 #include "server/cli/lab/rig/lab_cluster.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <atomic>

@@ -1,6 +1,7 @@
 #include "server/cli/lab/rules/figure_table.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cmath>

@@ -1,6 +1,7 @@
 #include "server/cli/lab/rules/link_fault_rules.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

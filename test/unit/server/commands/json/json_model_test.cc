@@ -1,5 +1,6 @@
 // Random JSON commands are compared with a plain tree in memory. Pieces are tiny, and rows often come from disk.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <catch2/catch.hpp>
 #include <set>
