@@ -102,7 +102,7 @@ def settings(workspace):
     pages = get(cluster, "/v1/keyspaces/pages")
     expect((pages["max_bytes"], pages["eviction"], pages["used_bytes"]) == (None, "volatile-ttl", None), pages)
     for body in ({"consensus": "quorum"}, {"retention": "1d"}):
-        expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "max_bytes": 1000, **body})[0] == 409, "a limit with %s" % body)
+        expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "max_bytes": 1000, **body})[0] == 400, "a limit with %s" % body)
     ok(first, "SELECT", create_keyspace(cluster, name="carts", consensus="quorum", ranges=1)["number"])
     expect("needs one leader" in first("CONFIG", "SET", "maxmemory", 1000), "a limit in a convergent keyspace")
 

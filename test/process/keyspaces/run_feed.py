@@ -97,9 +97,9 @@ def option(workspace):
         create_keyspace(cluster, name=name, ranges=1, **choices)
     for name, feed, status, words in (
             ("default", {}, 400, "no stream"), ("default", {"events": "A"}, 400, "no stream"), ("default", {"stream": STREAM, "events": "?"}, 400, "no class"),
-            ("default", {"stream": STREAM, "keep": "soon"}, 400, "no length"), ("default", {"stream": STREAM, "keep": "5ms"}, 409, "1s to 100y"),
-            ("default", {"stream": STREAM, "events": "Am"}, 409, "m and n"), ("default", {"stream": STREAM, "events": ""}, 409, "classes"),
-            ("default", {"stream": "feed:" + "x" * 300}, 409, "256 bytes"), ("default", {"stream": "q:s"}, 409, "convergent"),
+            ("default", {"stream": STREAM, "keep": "soon"}, 400, "no length"), ("default", {"stream": STREAM, "keep": "5ms"}, 400, "1s to 100y"),
+            ("default", {"stream": STREAM, "events": "Am"}, 400, "m and n"), ("default", {"stream": STREAM, "events": ""}, 400, "classes"),
+            ("default", {"stream": "feed:" + "x" * 300}, 400, "256 bytes"), ("default", {"stream": "q:s"}, 409, "convergent"),
             ("default", {"stream": "c:s"}, 409, "evicts"), ("q", {"stream": STREAM}, 409, "one leader"), ("series", {"stream": STREAM}, 409, "retention")):
         refused(patch(node, name, feed=feed, compression="zstd"), status, words)
     expect(get(cluster, "/v1/keyspaces/default")["compression"]["origin"] == "configuration", "a refused change has changed something")

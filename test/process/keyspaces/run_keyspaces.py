@@ -50,12 +50,12 @@ def life(workspace):
     with cluster.nodes[0].client_connection() as a:
         answers(a, ("SELECT 7", b"OK"), ("GET k", b"7"), ("FLUSHALL", b"OK"), ("DBSIZE", 0), ("SELECT 1", b"OK"), ("DBSIZE", 0))
     for method, path, body, status, words in (
-            ("POST", "", {"name": "one"}, 409, "exists"), ("POST", "", {"name": "a b"}, 409, "letters"),
-            ("POST", "", {"name": "system"}, 409, "reserved"), ("POST", "", {"name": "x", "number": 7}, 409, "has the number"),
+            ("POST", "", {"name": "one"}, 409, "exists"), ("POST", "", {"name": "a b"}, 400, "letters"),
+            ("POST", "", {"name": "system"}, 400, "reserved"), ("POST", "", {"name": "x", "number": 7}, 409, "has the number"),
             ("POST", "", {"name": "x", "sharding": "ring"}, 400, "sharding"), ("POST", "", {"ranges": 1}, 400, "name"),
-            ("POST", "", {"name": "x", "sharding": "range", "rebalancing": "proportional"}, 409, "has none"),
-            ("POST", "", {"name": "x", "sharding": "compound", "consensus": "quorum"}, 409, "hash or whole"),
-            ("POST", "", {"name": "x", "sharding": "whole", "ranges": 2}, 409, "at most 1"),
+            ("POST", "", {"name": "x", "sharding": "range", "rebalancing": "proportional"}, 400, "has none"),
+            ("POST", "", {"name": "x", "sharding": "compound", "consensus": "quorum"}, 400, "hash or whole"),
+            ("POST", "", {"name": "x", "sharding": "whole", "ranges": 2}, 400, "at most 1"),
             ("DELETE", "/default", None, 409, "stays"), ("DELETE", "/x", None, 404, "no keyspace"), ("GET", "/one/keys", None, 409, "order")):
         refused(cluster, method, path, body, status, words)
 

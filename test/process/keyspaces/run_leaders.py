@@ -76,7 +76,7 @@ def wrong_zones_are_refused(workspace):
     for zones, words in (([""], "1 to 255 bytes"), (["x" * 256], "1 to 255 bytes"), (["a", "a"], "twice"), (list("abcdefgh"), "at most 7")):
         for method, path, more in (("PATCH", "/v1/keyspaces/default", {}), ("POST", "/v1/keyspaces", {"name": "new"})):
             status, problem, _ = call(node, method, path, {"leader_zones": zones, **more})
-            expect(status == 409 and problem["field"] == "leader_zones" and words in problem["detail"], "%s: %s" % (zones, problem))
+            expect(status == 400 and problem["field"] == "leader_zones" and words in problem["detail"], "%s: %s" % (zones, problem))
     for zones in ("east", [1]):
         expect(call(node, "PATCH", "/v1/keyspaces/default", {"leader_zones": zones})[0] == 400, "%r is taken" % zones)
     for text in ("", "east,"):

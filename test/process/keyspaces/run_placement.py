@@ -287,7 +287,7 @@ def floors(workspace):
         status, keyspace, _ = call(node, "POST", "/v1/keyspaces", {"name": "k%s" % floor, "number": 100 + (floor or 0), **body})
         expect((status, keyspace["ranges_min"]) == (201, floor), "%s gives %s" % (body, keyspace))
     for body in ({"sharding": "whole"}, {"consensus": "zab"}):
-        expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "ranges_min": 2, **body})[0] == 409, "a floor with %s" % body)
+        expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "ranges_min": 2, **body})[0] == 400, "a floor with %s" % body)
     with node.client_connection() as client:
         client.pipeline([("SELECT", 3), ("SET", "k", 1)])
     for name in ("default", "db3"):

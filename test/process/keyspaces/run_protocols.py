@@ -46,11 +46,11 @@ def wait_equal(cluster, keyspace, limit=60):
 def choices(workspace):
     cluster = Cluster(workspace.path).start()
     for body, status, words in [
-            ({"consensus": "paxos"}, 400, "multipaxos"), ({"consensus": "zab", "rebalancing": "dynamic"}, 409, "keep their bounds"),
-            ({"consensus": "quorum", "sharding": "range"}, 409, "hash or whole"), ({"consensus": "quorum", "write_quorum": 4}, 409, "at most"),
-            ({"consensus": "quorum", "durability": "memory"}, 409, "one leader"), ({"read_quorum": 2}, 409, "quorum or sites"),
-            ({"consensus": "multipaxos", "write_quorum": 3}, 409, "below"), ({"consensus": "sites", "sloppy_quorum": True}, 409, "sloppy"),
-            ({"durability": "semi-sync", "durability_followers": 3}, 409, "only 2")]:
+            ({"consensus": "paxos"}, 400, "multipaxos"), ({"consensus": "zab", "rebalancing": "dynamic"}, 400, "keep their bounds"),
+            ({"consensus": "quorum", "sharding": "range"}, 400, "hash or whole"), ({"consensus": "quorum", "write_quorum": 4}, 400, "at most"),
+            ({"consensus": "quorum", "durability": "memory"}, 400, "one leader"), ({"read_quorum": 2}, 400, "quorum or sites"),
+            ({"consensus": "multipaxos", "write_quorum": 3}, 400, "below"), ({"consensus": "sites", "sloppy_quorum": True}, 400, "sloppy"),
+            ({"durability": "semi-sync", "durability_followers": 3}, 400, "only 2")]:
         refused(cluster, "POST", "", {"name": "bad", **body}, status, words)
     made = create_keyspace(cluster, name="p", consensus="multipaxos", replication_factor=3, durability="quorum", ranges=2)
     expect((made["consensus"], made["durability"], made["rebalancing"]) == ("multipaxos", "quorum", "fixed"), str(made))

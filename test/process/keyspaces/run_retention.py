@@ -52,7 +52,7 @@ def settings(workspace):
             ("PATCH", "/metrics", {"retention": None}, "not removed"),
             ("PATCH", "/plain", {"retention": "1d"}, "when it is created"),
             ("PATCH", "/default", {"retention": "1d"}, "when it is created")):
-        refused(node, method, path, body, 409, words)
+        refused(node, method, path, body, 400 if method == "POST" else 409, words)
     with node.client_connection() as client:
         expect(client.pipeline([("SELECT", 1), ("SET", "k", "v"), ("KEYS", "*")])[2] == [b"k"], "a plain key beside series")
 
