@@ -1,14 +1,16 @@
-# Three nodes on one machine. In this folder:
-#   docker compose up -d
-#   redis-cli -p 6379 -a "$(docker compose exec -T node1 cat /etc/cairn/password)" set hello world
+# Three nodes on one machine; docs/operating/docker.md is the manual. In this folder:
+#   docker compose up -d --wait
+#   docker compose exec node1 cairnd urls         prints how to connect, and how to log in to the console
 #   docker compose exec node1 cairnd status
+#   docker compose --profile example up -d        adds an application that keeps writing while you stop nodes
 #   docker compose --profile monitoring up -d     adds Prometheus on port 9090 and Grafana on port 3000
 #   echo CAIRN_TLS=on >>cairn.env && docker compose up -d     turns TLS on (docs/operating/tls.md)
-# `docker compose down` and `up` keep the data; `down --volumes` removes it.
+# `docker compose down` and `up` keep the data; `down --volumes` removes it, and the backups too.
 name: cairn
 
 x-cairn: &cairn
-  image: cairn
+  # The tag is the version, so that `up` builds a new image after `git pull`, and this file never meets an older cairnd.
+  image: cairn:0.25.0
   pull_policy: never   # it is built here, by the service `secrets`
   env_file: [{path: cairn.env, required: false}]   # your own settings and secrets
   read_only: true
@@ -17,11 +19,20 @@ x-cairn: &cairn
 
 x-config: &config {type: volume, source: secrets, target: /etc/cairn, read_only: true, volume: {nocopy: true}}
 
+# Other containers use the internal ports 6379 and 9379, and are sent to node1, node2 and node3. The published ports lead
+# to 16379 (from cairn-make-config) and 19379, whose clients are sent to 127.0.0.1.
+x-ports: &ports
+  CAIRN_CLIENT__INTERNAL_LISTEN: 0.0.0.0:6379
+  CAIRN_CLIENT__INTERNAL_CLUSTER_LISTEN: 0.0.0.0:9379
+  CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:19379
+
 x-node: &node
   <<: *cairn
   depends_on:
     secrets: {condition: service_completed_successfully}
-  restart: unless-stopped
+  # A decommissioned node ends with 0, and stays down. After any other end, also for a reboot of the host, it is restarted.
+  entrypoint: ["cairnd", "start", "--config", "/etc/cairn/cairn.yaml", "--exit-zero-only-if-removed"]
+  restart: on-failure
   stop_grace_period: 10s
   # No container starts if it asks for more than its host allows. Where yours allows it, this line lets a node take many
   # clients, and answer the other nodes before anything else runs:
@@ -40,58 +51,76 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-      args: {PACKAGE: "${PACKAGE:-}"}
-    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets", "/authority"]
+      args: {PACKAGE: "${PACKAGE:-}", TUNED: "${TUNED:-}"}
+    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets", "/authority", "/backups", "/client"]
     healthcheck: {disable: true}
     network_mode: none
     tmpfs: [/data]
-    volumes: ["secrets:/secrets", "authority:/authority"]
+    volumes: ["secrets:/secrets", "authority:/authority", "backups:/backups", "client:/client"]
   node1:
     <<: *node
+    hostname: node1
     # It creates a cluster only if the other two have none. So after the loss of its volume it joins them again.
     command: ["--bootstrap", "--initial-nodes", "3", "--join", "172.30.67.12:7379,172.30.67.13:7379"]
     environment:
+      <<: *ports
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: node1:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6379
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6379
-      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9379
       CAIRN_PEER__ADVERTISE: 172.30.67.11:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8379
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379", "127.0.0.1:9379:9379"]
-    volumes: ["node1:/data", *config]
+    ports: ["127.0.0.1:6379:16379", "127.0.0.1:8379:8379", "127.0.0.1:9379:19379"]
+    volumes: ["node1:/data", *config, "backups:/backups"]
     networks:
+      default: {}
       cairn:
         ipv4_address: 172.30.67.11
   node2:
     <<: *node
+    hostname: node2
     command: ["--join", "172.30.67.11:7379,172.30.67.13:7379"]
     environment:
+      <<: *ports
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: node2:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6380
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6380
-      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9380
       CAIRN_PEER__ADVERTISE: 172.30.67.12:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8380
-    ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379", "127.0.0.1:9380:9379"]
-    volumes: ["node2:/data", *config]
+    ports: ["127.0.0.1:6380:16379", "127.0.0.1:8380:8379", "127.0.0.1:9380:19379"]
+    volumes: ["node2:/data", *config, "backups:/backups"]
     networks:
+      default: {}
       cairn:
         ipv4_address: 172.30.67.12
   node3:
     <<: *node
+    hostname: node3
     command: ["--join", "172.30.67.11:7379,172.30.67.12:7379"]
     environment:
+      <<: *ports
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: node3:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6381
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6381
-      CAIRN_CLIENT__CLUSTER_LISTEN: 0.0.0.0:9379
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9381
       CAIRN_PEER__ADVERTISE: 172.30.67.13:7379
       CAIRN_ADMIN__ADVERTISE: 127.0.0.1:8381
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379", "127.0.0.1:9381:9379"]
-    volumes: ["node3:/data", *config]
+    ports: ["127.0.0.1:6381:16379", "127.0.0.1:8381:8379", "127.0.0.1:9381:19379"]
+    volumes: ["node3:/data", *config, "backups:/backups"]
     networks:
+      default: {}
       cairn:
         ipv4_address: 172.30.67.13
+  example:
+    profiles: [example]
+    build: ./example
+    command: ["--client", "cluster", "node1:6379", "node2:6379", "node3:6379"]   # or --client sentinel
+    depends_on:
+      secrets: {condition: service_completed_successfully}
+    read_only: true
+    cap_drop: [ALL]
+    volumes: ["client:/run/cairn:ro"]
   prometheus:
     profiles: [monitoring]
     image: prom/prometheus:v2.53.4
@@ -134,12 +163,15 @@ services:
 volumes:
   secrets:
   authority:
+  client:   # what an application needs: the file password, and with TLS ca.crt
+  backups:
   prometheus:
   node1:
   node2:
   node3:
 
-# Fixed addresses: the name of a container that is down resolves slowly or not at all, just when it matters.
+# The nodes call each other at fixed addresses: the name of a container that is down resolves slowly or not at all, just
+# when it matters. They are in the network `default` too, which every service joins that names no network.
 networks:
   cairn:
     ipam:

@@ -4,7 +4,7 @@ import os
 
 from harness.cluster import ROOT, expect
 
-PAGES_WITHOUT_RECIPES = ("admin-api", "console", "kubernetes", "performance")
+PAGES_WITHOUT_RECIPES = ("admin-api", "console", "docker", "kubernetes", "performance")
 
 
 def read_recipes():

@@ -67,7 +67,8 @@ def instance_unit(workspace):
     text = read("systemd", "cairn@.service")
     alone = read("systemd", "cairn.service").replace("cairn.yaml", "cairn-%i.yaml").replace("StateDirectory=cairn", "StateDirectory=cairn-instances/%i")
     differences = settings(text) ^ settings(alone)
-    expect(differences == {"Environment=CAIRN_CLUSTER__MACHINE=%H", "EnvironmentFile=/etc/cairn/cairn-%i.env"}, "the units differ in %s" % differences)
+    expect(differences == {"Environment=CAIRN_CLUSTER__MACHINE=%H", "Environment=CAIRN_NODE__NAME=%H-%i", "EnvironmentFile=/etc/cairn/cairn-%i.env"},
+           "the units differ in %s" % differences)
     expect("data_dir: /var/lib/cairn-instances/INSTANCE\n" in read("systemd", "cairn-instance.yaml"), "an instance may write to its data_dir")
     with open(os.path.join(workspace.path, "cairn@.service"), "w") as out:
         out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
@@ -99,7 +100,7 @@ def instances(workspace):
             command = re.search(r"^ExecStart=(.*)$", text, re.M)[1].replace("$CAIRN_FLAGS", variables["CAIRN_FLAGS"])
             processes.append(subprocess.Popen(shlex.split(command), env=variables, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         status = [BINARY, *shlex.split(moved(blocks[2].strip().splitlines()[-1]))[1:]]
-        wanted = ("3 of 3 nodes reachable", "MACHINE", "if machine db1 is lost, range 0 and 16 more have no majority")
+        wanted = ("3 of 3 nodes reachable", "MACHINE", "db1-2", "if machine db1 is lost, range 0 and 16 more have no majority")
         wait_for(lambda: all(map(run(status, env={}).stdout.__contains__, wanted)), "cairnd status says %s" % (wanted,), pause=0.1)
     finally:
         for process in processes:
@@ -323,6 +324,8 @@ class Service:
                 self.environment["CAIRN_%s__ADVERTISE" % key] = "127.0.0.1:%d" % port
         self.environment["CAIRN_CLIENT__CLUSTER_LISTEN"] = "0.0.0.0:%d" % (mapped["client"] + 3000)
         self.environment["CAIRN_CLIENT__CLUSTER_ADVERTISE"] = "127.0.0.1:%d" % (mapped["client"] + 3000)
+        self.environment["CAIRN_CLIENT__INTERNAL_LISTEN"] = "0.0.0.0:%d" % mapped["internal"]
+        self.environment["CAIRN_CLIENT__INTERNAL_CLUSTER_LISTEN"] = "0.0.0.0:%d" % (mapped["internal"] + 3000)
         self.process = None
 
     def map(self, text):
@@ -331,7 +334,7 @@ class Service:
         return text
 
     def start(self):
-        entry = [w for w in ["start", "--config", self.file]]
+        entry = [self.file if w == "/etc/cairn/cairn.yaml" else w for w in self.spec["entrypoint"][1:]]
         self.out = open(os.path.join(self.directory, "out"), "ab")
         self.process = subprocess.Popen([BINARY, *entry, *[self.map(w) for w in self.spec["command"]]], env=self.environment,
                                         stdin=subprocess.DEVNULL, stdout=self.out, stderr=self.out)
@@ -348,7 +351,7 @@ class Service:
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         code = self.process.wait(10)
-        expect(code == 0, "%s ends with %d on SIGTERM" % (self.name, code))
+        expect(code == 143, "%s ends with %d on SIGTERM" % (self.name, code))
 
 
 def make_config(workspace, variables):
@@ -375,7 +378,7 @@ def compose_with_tls(workspace):
     checked = run([BINARY, "config", "check", *words], env=variables)
     expect(checked.returncode == 0 and not checked.stderr, "config check: %s" % checked.stderr)
     shown = run([BINARY, "config", "show", *words], env=variables).stdout
-    for line in ("client.listen: off", "client.tls_listen: 0.0.0.0:6379", "client.tls_advertise: 127.0.0.1:6380", "peer.tls: require"):
+    for line in ("client.listen: off", "client.tls_listen: 0.0.0.0:16379", "client.tls_advertise: 127.0.0.1:6380", "peer.tls: require"):
         expect(line in shown, line)
 
 
@@ -385,7 +388,7 @@ def monitoring(services):
         parts = [volume.split(":") for volume in services[name]["volumes"] if volume.startswith("./")]
         return {target: read(source) for source, target, _ in parts}
     address = {name: spec["networks"]["cairn"]["ipv4_address"] for name, spec in services.items() if "networks" in spec}
-    expect([name for name, spec in services.items() if "profiles" in spec] == ["prometheus", "grafana"], "the profile")
+    expect([name for name, spec in services.items() if "profiles" in spec] == ["example", "prometheus", "grafana"], "the profiles")
     files = mounted("prometheus")
     scrape = yaml.safe_load(files[services["prometheus"]["command"][0].split("=")[1]])
     expect(scrape["scrape_configs"][0]["static_configs"][0]["targets"] == [address["node%d" % i] + ":8379" for i in (1, 2, 3)], "the targets")
@@ -400,30 +403,34 @@ def monitoring(services):
 def compose(workspace):
     document = yaml.safe_load(read("compose.yaml"))
     services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
-    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "prometheus"}, "services and volumes")
+    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "client", "backups", "prometheus"},
+           "services and volumes")
     # One service builds the image, and the others do not look for it elsewhere.
-    expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets"], "services that build")
+    expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets", "example"], "services that build")
     monitoring(document["services"])
-    expect(all(spec["image"] == "cairn" and spec["pull_policy"] == "never" for spec in services.values()), "the image")
+    tag = "cairn:" + run([BINARY, "version"]).stdout.split()[1]
+    expect(all(spec["image"] == tag and spec["pull_policy"] == "never" for spec in services.values()), "the image must be " + tag)
     seen = set()
     for name, spec in services.items():
         for port in spec["ports"]:
-            expect(re.fullmatch(r"127\.0\.0\.1:\d+:(6379|8379|9379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
+            expect(re.fullmatch(r"127\.0\.0\.1:\d+:(16379|8379|19379)", port) and port.rsplit(":", 1)[0] not in seen, "%s publishes %s" % (name, port))
             seen.add(port.rsplit(":", 1)[0])
         expect(spec["volumes"][0] == "%s:/data" % name and spec["read_only"] and spec["cap_drop"] == ["ALL"], name)
-        expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "unless-stopped", name)
+        expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "on-failure" and spec["hostname"] == name, name)
         expect("ulimits" not in spec, "%s asks for limits that a host may refuse" % name)
         published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
-        expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["6379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
-        expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:9379"
-               and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["9379"], "%s: the cluster port" % name)
+        expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["16379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
+        expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:19379"
+               and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["19379"], "%s: the cluster port" % name)
     given = make_config(workspace, {"CAIRN_REQUIREPASS": "of cairn.env"})
     made = make_config(workspace, {})
     expect(given["password"] == "of cairn.env" and len(made["password"]) == 48, "the password")
     expect(given["cairn.yaml"] == made["cairn.yaml"] and given["token"] == made["token"] != made["password"], "the secrets stay")
-    base = free_base(3)
+    base = free_base(6)
     addresses = {spec["environment"]["CAIRN_PEER__ADVERTISE"]: base + 1000 + i for i, spec in enumerate(services.values())}
-    processes = [Service(workspace, name, spec, made["cairn.yaml"], {"client": base + i, "peer": base + 1000 + i, "admin": base + 2000 + i, "addresses": addresses})
+    processes = [Service(workspace, name, spec, made["cairn.yaml"],
+                         {"client": base + i, "internal": base + 3 + i, "peer": base + 1000 + i, "admin": base + 2000 + i,
+                          "addresses": addresses})
                  for i, (name, spec) in enumerate(services.items())]
     password = made["password"]
     try:
