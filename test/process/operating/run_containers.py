@@ -3,7 +3,7 @@
 
 It needs root, and the variable COMPOSE names the program docker-compose. No image comes from a registry: the base is a bare
 Debian, and the image of Prometheus holds Debian's. The image of Cairn takes its cairnd from the package PACKAGE, or else from
-CAIRND; without both `scripts/package quick` makes a package. RELEASED_CAIRND names a build of the commit RELEASED, from whose
+CAIRND; without both `scripts/package quick` makes a package. CAIRND_RELEASED names a build of the commit RELEASED, from whose
 compose file one check upgrades.
 """
 import contextlib
@@ -152,7 +152,7 @@ class Engine:
         shutil.rmtree(base)
 
     def make_images(self, package: str) -> None:
-        if released := os.environ.get("RELEASED_CAIRND"):
+        if released := os.environ.get("CAIRND_RELEASED"):
             self.check_out(RELEASED)
             self.build_cairn(package_of(released, os.path.join(self.folder, "released")))
         self.check_out()
@@ -440,8 +440,8 @@ def remove_all(engine: Engine) -> None:
 
 def upgrade(deployment: Deployment) -> None:
     """The containers of the last release run when the files change, and its image is still there."""
-    if "RELEASED_CAIRND" not in os.environ:
-        raise Skipped("RELEASED_CAIRND is not set")
+    if "CAIRND_RELEASED" not in os.environ:
+        raise Skipped("CAIRND_RELEASED is not set")
     engine = deployment.engine
     remove_all(engine)
     engine.check_out(RELEASED)

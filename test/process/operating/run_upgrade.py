@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
 CAIRND_RELEASED names a cairnd of a release; `scripts/endure 1 upgrade` builds each and sets it."""
+import json
 import os
 import signal
 import struct
 import threading
 
-from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, wait_for
+from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, http_get, wait_for
 from harness.history import check_history
 from harness.load import Load
 from harness.operations import call, get, join, merge, order, post, wait_whole
@@ -263,6 +264,25 @@ def machines(workspace):
     wait_for(lambda: ask(cluster.nodes[0], "ACL", "SETUSER", "finder", "+sentinel") == b"OK", "a rule may name SENTINEL")
 
 
+def names(workspace):
+    """A new build joins a cluster of the released one, which cannot read its name. All names are recorded when the level has risen."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}, binary=RELEASED).start()
+    if level_of(cluster.nodes[0]) >= 25:  # That release knows names.
+        return
+    late = Node(workspace.sub("node4"), free_base(), 4, {"node.name": "n4", "cluster.upgrade_delay": "0s"},
+                ["--join", "127.0.0.1:%d" % cluster.nodes[0].peer]).start().wait_ready()
+
+    def recorded():
+        return sorted(node["name"] or "" for node in json.loads(http_get(late.admin, "/v1/nodes")))
+    for node in cluster.nodes:
+        expect(not any(recorded()), "names are recorded beside a node of the released build")
+        node.terminate()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s", "CAIRN_NODE__NAME=n%d" % node.number])
+        cluster.wait_ready()
+    wait_for(lambda: recorded() == ["n1", "n2", "n3", "n4"], "the names of all nodes")
+
+
 def indexes(workspace):
     """An index from before level 20 keeps its way to fold case. What the released build cannot read waits for that level."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 6}, binary=RELEASED).start()
@@ -338,6 +358,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "upgrade_one_range", lambda workspace, _: one_range(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_frozen_ranges", lambda workspace, _: frozen_ranges(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_machines", lambda workspace, _: machines(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_names", lambda workspace, _: names(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_index_options", lambda workspace, _: index_options(workspace))
     runner.finish()
