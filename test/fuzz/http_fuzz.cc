@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "server/http/embedded.h"
+#include "server/http/forwarded_request.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_request.h"
 #include "server/http/router.h"
@@ -59,6 +60,12 @@ void request(const Router& router, const HttpGuard& guard, const HttpParser::val
     check(value.find_first_of("\r\n") == std::string::npos, "a header's value goes over its line");
   }
   if (guard.refuse(admin, router.open(admin.target))) return;
+  if (!take_destination(admin)) return;
+  ForwardedRequest sent{"cluster", NodeId{1}, false, admin};
+  sent.request.login.emplace();
+  const auto taken = ForwardedRequest::decode(sent.encode());
+  check(taken && taken->request.target == admin.target && taken->request.body == admin.body, "changed on its way");
+  check(taken->request.header("authorization") == nullptr, "a secret is forwarded");
   int answers = 0;
   router.handle(std::move(admin), [&](AdminReply reply) {
     ++answers;
@@ -92,6 +99,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   std::string_view input(reinterpret_cast<const char*>(data), size);
   std::string packed;
   snappy::Compress(input.data(), input.size(), &packed);
+  (void)ForwardedRequest::decode(input);
+  (void)decode_forwarded_reply(input);
   remote_body(input);
   remote_body(packed);
   for (const HttpGuard* guard : {&open, &closed}) {

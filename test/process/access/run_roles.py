@@ -21,10 +21,10 @@ from harness.tls import Certs, context_for
 ROLES = ("open", "viewer", "operator", "admin")
 QUIET = {"cluster.ranges": 2, "cluster.balance": False}
 # Any other GET is a viewer's, and any other method an admin's.
-STATED = {"viewer": "runCommands browseKeys readValue writePrometheus readPrometheus createToken revokeToken",
+STATED = {"viewer": "runCommands browseKeys readValue writePrometheus readPrometheus createToken revokeToken countKeys beginSession endSession",
           "operator": "postProbe splitRange mergeRange moveRange transferRange drainNode resumeNode cancelJob createBackup verifyBackup listSlowCommands",
           "admin": "listUsers getUser getAclLog"}
-OF_DATA = ("browseKeys", "readValue", "listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
+OF_DATA = ("browseKeys", "countKeys", "readValue", "listKeys", "findSeries", "plotSeries", "writePrometheus", "readPrometheus")
 
 
 def wanted_role(method, path, operation):
@@ -41,7 +41,7 @@ def example_of(document, path, operation):
         values["name"] = "sorted" if path.endswith(("/keys", "}")) else "default"
     query = {p["name"]: values[p["name"]] for p in operation["parameters"] if p["in"] == "query" and (p["required"] or p["name"] == "values")}
     target = path.format(**values) + "?" + urllib.parse.urlencode(query)
-    kind = next(iter(operation.get("requestBody", {}).get("content", {})), "")
+    kind = next(iter(operation["requestBody"]["content"])) if operation.get("requestBody", {}).get("required") else ""
     special = {"writePrometheus": write_request([([("__name__", "up")], [(1, 1.0)])]), "readPrometheus": read_request(0, "room", "hall"),
                "importUsers": "user intruder on nopass", "runCommands": '{"commands": ["GET a", "SET b 1", "FLUSHALL"]}'}
     return target, special.get(operation["operationId"]) or (json.dumps(request_body(document, operation)) if kind else None), kind
@@ -102,7 +102,7 @@ def every_route(workspace):
     call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "ruled", "prefixes": ["prom:f", "log:"]})
     set_user(node, "reader", rules="db=0 ~* +@all")
     for method, path, operation in operations:
-        if operation["operationId"] in OF_DATA[3:]:  # run_key_browser.py has the same for its routes.
+        if operation["operationId"] in OF_DATA[4:]:  # run_key_browser.py has the same for its routes.
             target, body, kind = example_of(document, path, operation)
             answer = ask(node.admin, method.upper(), target.replace("temperature", "log:a"), body, {**basic("reader"), "Content-Type": kind})
             expect(answer.status == 403, "%s goes around a prefix rule: %d" % (path, answer.status))

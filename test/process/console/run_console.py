@@ -9,6 +9,7 @@ import http.client
 import http.server
 import itertools
 import json
+import re
 import signal
 import subprocess
 import threading
@@ -32,6 +33,11 @@ new MutationObserver(() => notedRates.push(document.querySelector('#keyspace-fig
 
 def fits(browser, width):
     expect(browser.value("document.documentElement.scrollWidth") <= width, "the page is wider than %d" % width)
+
+
+def expect_only_a_session(browser):
+    kept = browser.value("JSON.stringify([localStorage.length, document.cookie, Object.values(sessionStorage)])")
+    expect(re.fullmatch(r'\[0,"",\["cairn_session_[0-9a-f]{64}"\]\]', kept), "the browser keeps " + kept)
 
 
 def headline(browser, text):
@@ -473,7 +479,7 @@ def asks_for_the_token(workspace):
         shoot(browser, workspace, "token")
         browser.submit("#token", TOKEN)
         browser.until("!document.getElementById('board').hidden && document.getElementById('gate').hidden", "the board")
-        expect(browser.value("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]', "the token is kept")
+        expect_only_a_session(browser)
         for link, wanted in (("/v1/openapi.json", "openapi"), ("/metrics", "cairn_build_info"), ("/v1/config", "data_dir")):
             browser.click("footer a[href='%s']" % link)
             browser.until("document.getElementById('viewer').open && document.getElementById('viewer-text').innerText.includes('%s')" % wanted, link)
@@ -534,7 +540,7 @@ def follows_the_role(workspace):
         with node.client_connection() as client:
             expect(client("AUTH", "new", "secret") == b"OK" and client("GET", "new:1") is None, "the new user logs in")
         expect(odd in browser.text("#users") and browser.value("users.querySelector('img')") is None, "a name stays text")
-        expect(browser.value("JSON.stringify([localStorage.length, sessionStorage.length, document.cookie])") == '[0,0,""]', "a secret is kept")
+        expect_only_a_session(browser)
         look_at(browser, workspace, "users", "#users td")
         set_user(node, "ada", enabled=False)
         browser.until("document.readyState === 'complete' && !gate.hidden && users.tBodies[0].rows.length === 0", "the end of the login")

@@ -2,6 +2,7 @@
 """The routes of the key browser: their pages bring every key and every element once, in every kind of keyspace, with any bytes,
 with huge values, and only as far as the user's rules go. run_console.py uses the page.
 """
+import collections
 import fnmatch
 import json
 import random
@@ -181,9 +182,37 @@ def follows_the_rules(workspace):
     expect(len(browser.keys("default", b"bank:")[0]) == 120, "admin.token needs no user")
 
 
+def counts_and_groups(workspace):
+    browser = KeyBrowser(workspace)
+    keys = [b"user:%d:name" % (n % 7) + b"%d" % n for n in range(4500)] + [b"bank:%d" % n for n in range(30)] + [b"plain", b"\xff:a", b"-:a", b"*:a"]
+
+    def counted(keyspace, **wanted):
+        parts, groups = browser.pages("count", keyspace=keyspace, **wanted), collections.Counter()
+        for group in (group for part in parts for group in part["groups"]):
+            groups[bytes_of(group, "prefix")] += group["keys"]
+        return sum(part["keys"] for part in parts), groups, sum(part["in_other_groups"] for part in parts)
+
+    for name, choices in (("default", None), ("sorted", {"sharding": "range"}), ("loose", {"consensus": "quorum", "ranges": 2})):
+        browser.write(browser.keyspace(name, **choices) if choices else 0, [*(("SET", key, "v") for key in keys), ("SADD", "bank:set", "a")])
+        expect(counted(name) == (len(keys) + 1, {}, 0), "the total of %s: %s" % (name, counted(name)))
+        every = {b"user:": 4500, b"bank:": 31, b"\xff:": 1, b"-:": 1, b"*:": 1}
+        for wanted, total, groups in (({}, len(keys) + 1, every), ({"prefix": "user:"}, 4500, collections.Counter(key[:7] for key in keys[:4500])),
+                                      ({"type": "set"}, 1, {b"bank:": 1}), ({"pattern": "b*:1?"}, 10, {b"bank:": 10}), ({"prefix": "-"}, 1, {b"-:": 1}),
+                                      ({"prefix": "*"}, 1, {b"*:": 1}), ({"prefix": "none"}, 0, {})):
+            found = counted(name, separator=":", **wanted)
+            expect(found == (total, groups, 0), "%s with %s: %s" % (name, wanted, found))
+    browser.write(0, [("SET", "many:%d:a" % n, "v") for n in range(1100)])
+    total, groups, others = counted("default", prefix="many:", separator=":")
+    expect(total == 1100 == len(groups) + others and len(groups) >= 1000, "%d groups and %d other keys" % (len(groups), others))
+    expect(browser.ask("count", cursor="x").status == browser.ask("count", separator="%").status == 400, "a wrong cursor or separator")
+    set_user(browser.node, "ada", role="viewer", password=SECRET, rules="~bank:* +@all")
+    browser.login = basic("ada")
+    expect(counted("default")[0] == 31 and counted("sorted", separator=":") == (31, {b"bank:": 31}, 0), "hidden keys are counted")
+
+
 def needs_a_token_beside_a_password(workspace):
     node = single(workspace, {"requirepass": "the-password"})
-    for what in ("list", "value"):
+    for what in ("list", "count", "value"):
         body = json.dumps({"keyspace": "default", **({"key": "a"} if what == "value" else {})})
         wait_for(lambda: ask(node.admin, "POST", "/v1/keys/" + what, body, {"Content-Type": "application/json"}).status == 403, "the refusal", 5)
 
@@ -191,7 +220,7 @@ def needs_a_token_beside_a_password(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (lists_every_key_once, pages_every_type, bounds_huge_elements, shows_documents_and_filters, follows_the_rules,
-                  needs_a_token_beside_a_password):
+                  counts_and_groups, needs_a_token_beside_a_password):
         runner.check("key_browser_" + check.__name__, check)
     runner.finish()
 

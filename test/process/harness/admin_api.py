@@ -65,10 +65,11 @@ def check_against(document, operation, answer, what):
 
 
 def request_body(document, operation):
-    if "requestBody" not in operation:
+    """An example of the operation's own body, without the members that stand for parameters of the query."""
+    if not operation.get("requestBody", {}).get("required"):
         return None
     schema = operation["requestBody"]["content"]["application/json"]["schema"]
     if "$ref" in schema:
         schema = document["components"]["schemas"][schema["$ref"].rsplit("/", 1)[1]]
     names = schema["required"] if "required" in schema else schema["properties"]
-    return {name: schema["properties"][name]["example"] for name in names}
+    return {name: schema["properties"][name]["example"] for name in names if all(name != p["name"] for p in operation["parameters"] if p["in"] == "query")}

@@ -1,0 +1,87 @@
+#!/usr/bin/env python3
+"""Nodes and the command line reach a name whose first address hangs, and a node listens on a name whose first address it lacks.
+The processes get an /etc/hosts of their own, which needs root.
+"""
+import contextlib
+import http.client
+import json
+import os
+import socket
+import subprocess
+
+from harness.admin_api import TOKEN, Answer
+from harness.cluster import BINARY, Cluster, Node, Skipped, expect, free_base, need_root, wait_for
+from harness.logins import ROOT_LOGIN, call
+from harness.network import Namespace
+from harness.runner import Runner
+from harness.tls import Certs, context_for
+
+SECRETS = {"admin.token": TOKEN, "peer.secret": "a-secret-of-some-length", "requirepass": "a-password-of-some-length", "cluster.ranges": 2}
+
+
+def with_hosts(workspace, text):
+    """Returns the prefix of a command that sees these lines as /etc/hosts."""
+    need_root("a private /etc/hosts")
+    path = os.path.join(workspace.path, "hosts")
+    with open(path, "w") as file:
+        file.write(text)
+    return ["unshare", "-m", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', path]
+
+
+def hang_at(stack, port):
+    """The kernel drops further attempts to connect to a listener whose queue is full."""
+    try:
+        stack.enter_context(socket.create_server(("::1", port), family=socket.AF_INET6, backlog=0))
+    except OSError as error:
+        raise Skipped("no IPv6 on loopback: %s" % error)
+    stack.enter_context(socket.create_connection(("::1", port)))
+    with contextlib.suppress(TimeoutError), socket.create_connection(("::1", port), 0.1):
+        expect(False, "the address does not hang")
+
+
+def first_address_hangs(workspace):
+    prefix, certs = with_hosts(workspace, "::1 db.test\n127.0.0.1 db.test\n"), Certs(workspace.path)
+    first, second = Cluster(workspace.path, 2, {**SECRETS, "tls.dir": certs.dir, "admin.tls": "accept"}).nodes
+    second.flags = ["--join", "db.test:%d" % first.peer]
+    with contextlib.ExitStack() as stack:
+        for port in (first.peer, second.peer, first.admin):
+            hang_at(stack, port)
+        for node in (first, second):
+            node.flags.append("--peer.advertise=db.test:%d" % node.peer)
+            node.start(prefix)
+        second.wait_ready()
+        wait_for(lambda: call(first, ROOT_LOGIN, "POST", "/v1/probe?on=2").status == 200, "a probe through the second node")
+        # The limit is below the 15 s for which the command line waits for a connection.
+        done = subprocess.run([*prefix, BINARY, "node", "list", "--json", "--address", "db.test:%d" % first.admin], capture_output=True, timeout=12,
+                              env={**os.environ, "CAIRN_ADMIN__TOKEN": TOKEN})
+        expect(done.returncode == 0 and len(json.loads(done.stdout)) == 2, "the command line: %s" % done.stderr)
+        # A peer with a name may be anywhere, so a secret that came with TLS does not go there without it.
+        for change, status in (({"requirepass": "another-password-of-some-length"}, 501), ({"client.max": 500}, 200)):
+            connection = http.client.HTTPSConnection("127.0.0.1", first.admin, context=context_for(certs.ca))
+            connection.request("PATCH", "/v1/config?on=2", json.dumps(change), {**ROOT_LOGIN, "Content-Type": "application/json"})
+            answer = Answer(connection.getresponse())
+            connection.close()
+            expect(answer.status == status, "%s: %s" % (change, answer.body))
+
+
+def listens_on_an_address_that_it_has(workspace):
+    prefix, network = with_hosts(workspace, "fd00::1 db.test\n127.0.0.1 db.test\n"), Namespace()
+    # With this route the resolver puts the IPv6 address first, though the machine does not have it.
+    network.run("ip", "address", "add", "fd00::2/64", "dev", "lo", "nodad")
+    port = free_base()
+    node = Node(workspace.sub("node"), port, 1, {**SECRETS, "admin.listen": "db.test:%d" % (port + 2000)}, ["--bootstrap", "--initial-nodes", "1"])
+    node.start([*network.prefix, *prefix])
+    with network.inside():
+        node.wait_ready()
+    network.end()
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (first_address_hangs, listens_on_an_address_that_it_has):
+        runner.check("host_names_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
