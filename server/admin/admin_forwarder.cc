@@ -176,7 +176,7 @@ void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, co
     return sources_.admin_executor->post([this, errand, done] { serve_(errand->request, done); });
   const Duration limit = handle_limit_of(errand->request);
   const size_t waits = limit > kHandleLimit ? 1 : 0;
-  if (sources_.data_net == nullptr || sent_ >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
+  if (sources_.data_net == nullptr || sent_.size() >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
     return done(Problem{.status = 503, .detail = "this node is forwarding too many requests"}.reply());
   if (would_expose_secret(node, *errand)) {
     return done(Problem{
@@ -188,13 +188,13 @@ void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, co
   ForwardedRequest forwarded{self.cluster, self.node, errand->request.caller.proof != Caller::Proof::kNone,
                              errand->request};
   forwarded.request.login = hashed_login_of(errand->request);
-  ++sent_;
+  const uint64_t call = ++last_call_;
+  sent_.emplace(call, done);
   sent_waits_ += waits;
   sources_.data_net->call_admin(node.id, node.addresses.peer, forwarded.encode(), limit - kAnswerMargin,
-                                [this, id = node.id, waits, errand, done](const Result<std::string>& answer) {
-                                  --sent_;
+                                [this, id = node.id, call, waits, errand](const Result<std::string>& answer) {
                                   sent_waits_ -= waits;
-                                  done(reply_after_call(id, answer, errand->is_stranger()));
+                                  sent_.extract(call).mapped()(reply_after_call(id, answer, errand->is_stranger()));
                                 });
 }
 

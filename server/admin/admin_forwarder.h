@@ -51,7 +51,10 @@ class AdminForwarder {
   const AdminSources& sources_;
   const AdminLogins& logins_;
   const Serve serve_;
-  size_t sent_ = 0, sent_waits_ = 0;
+  // These hold connections of the HTTP server. In a handler of the transport they would outlive the admin loop when the
+  // process stops with a call under way.
+  std::map<uint64_t, AdminDone> sent_;
+  size_t sent_waits_ = 0;
   uint64_t last_call_ = 0;
   std::map<uint64_t, Transport::CallDone> served_;  // They hold sockets, which must stay on the range loop.
 };
