@@ -117,7 +117,7 @@ def set_up(machine, number, secrets):
         secrets = machine.must("cat", "/etc/cairn/cairn.env")
     flags = "--bootstrap --initial-nodes 3" if number == 1 else "--join 10.0.0.1:7379"
     machine.must("sh", "-ec", 'umask 077 && printf "%s" "$1" >/etc/cairn/cairn.env', "sh", secrets + "CAIRN_FLAGS=%s\n" % flags)
-    machine.must("sh", "-ec", start.replace("cairnd status\n", ""))  # which answers once the others are there, too
+    machine.must("sh", "-ec", start.replace("cairnd status --wait 60\n", ""))  # which answers once the others are there, too
     return secrets
 
 
