@@ -80,8 +80,8 @@ def wrong_zones_are_refused(workspace):
     for zones in ("east", [1]):
         expect(call(node, "PATCH", "/v1/keyspaces/default", {"leader_zones": zones})[0] == 400, "%r is taken" % zones)
     for text in ("", "east,"):
-        expect("1 to 255 bytes" in cairnd(node, "keyspace", "set", "default", "--leader-zones", text, code=1), "%r is taken" % text)
-    expect("have no leader" in cairnd(node, "keyspace", "create", "q", "--consensus", "quorum", "--leader-zones", "east", code=1), "quorum")
+        expect("1 to 255 bytes" in cairnd(node, "keyspace", "set", "default", "--leader-zones", text, code=2), "%r is taken" % text)
+    expect("have no leader" in cairnd(node, "keyspace", "create", "q", "--consensus", "quorum", "--leader-zones", "east", code=2), "quorum")
 
 
 def restore_keeps_the_zones(workspace):

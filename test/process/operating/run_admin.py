@@ -48,7 +48,8 @@ def check_order(port, document, operation, target):
     for left_out in [None] + [p for p in query if p["name"] != "dry_run"]:
         named = target + "?" + "&".join("%s=%s" % (p["name"], p["example"]) for p in query if p is not left_out)
         answer = ask(port, "POST", named)
-        expect(answer.status in ((400,) if left_out and left_out["required"] else (200, 409)), "POST %s answers %d" % (named, answer.status))
+        is_invalid = left_out["required"] if left_out else target.endswith("/split")  # A split takes a slot or a key, but not both.
+        expect(answer.status in ((400,) if is_invalid else (200, 409)), "POST %s answers %d" % (named, answer.status))
         check_against(document, operation, answer, named)
 
 
@@ -151,7 +152,7 @@ def errors(workspace):
             ("GET", "/v1/ranges?keyspace=a%0d%0aX:%20y", None, 400, "keyspace"), ("GET", "/v1/config/no.key", None, 404, "key"),
             ("GET", "/v1/nodes/77", None, 404, "id"), ("GET", "/v1/keyspaces/no", None, 404, "name"), ("GET", "/v1/jobs/no", None, 404, "id"),
             ("PUT", "/v1/node/log-level", '{"level": "loud"}', 400, "level"), ("PUT", "/v1/node/log-level", "{}", 400, "level"),
-            ("PUT", "/v1/node/log-level", '{"level": "info", "for_s": 0}', 400, "for_s"), ("POST", "/v1/probe", "{}", 400, None)):
+            ("PUT", "/v1/node/log-level", '{"level": "info", "for_s": 0}', 400, "for_s"), ("POST", "/v1/probe", '{"nosuch": 1}', 400, "nosuch")):
         answer = ask(node.admin, method, path, body, {"Content-Type": "application/json"} if body else {})
         expect(answer.status == wanted, "%s %s answers %d, not %d: %s" % (method, path, answer.status, wanted, answer.body))
         expect(answer.type == "application/problem+json", "%s %s is of type %s" % (method, path, answer.type))
