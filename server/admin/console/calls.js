@@ -50,7 +50,7 @@ function callRow(sum, allUs, elapsedMs) {
     "",
     holding("td", "", make("code", "", sum.command.replace("|", " ").toUpperCase())),
     ...cells.map((text) => make("td", "num", text)),
-    holding("td", "", holding("div", "share", meter(share), Math.round(100 * share) + " %")),
+    holding("td", "", holding("div", "time-share", meter(share), Math.round(100 * share) + " %")),
   );
 }
 

@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import signal
+import socket
 import urllib.parse
 
 import jsonschema
@@ -45,7 +46,7 @@ def audit_lines(node):
 
 
 def example_of(document, path, operation):
-    """A request that changes nothing: unless it is a GET, it is refused with 400 behind the check of the role."""
+    """The target of the operation, with the examples of its required parameters."""
     values = {p["name"]: p["example"] for p in operation["parameters"]}
     query = {p["name"]: p["example"] for p in operation["parameters"] if p["in"] == "query" and p["required"]}
     return path.format(**values) + "?" + urllib.parse.urlencode({**query, **({"seconds": 0} if "seconds" in values else {})})
@@ -65,7 +66,7 @@ def same_permissions(workspace):
         target, body = example_of(document, path, operation), None
         if path.startswith("/v1/keys/"):  # These only read, and are judged by the user's rules.
             body = request_body(document, operation)
-        elif method != "get":
+        elif method != "get":  # This changes nothing: it gets a 400 once the role has been accepted.
             target += "&nosuch=1"
         for login in logins:
             local = call(second, login, method.upper(), target, body)
@@ -151,7 +152,12 @@ def reaches_one_or_all(workspace):
     said = cairnd_at(first, "config", "set", "client.max=500", CAIRN_ADMIN__TOKEN=TOKEN)
     expect([call(node, ROOT_LOGIN, "GET", "/v1/config/client.max").json()["value"] for node in nodes] == [500] * 3, said)
     third.process.send_signal(signal.SIGSTOP)
-    wait_for(lambda: get("/v1/cluster").json()["nodes"]["reachable"] == 2, "the loss of a node")
+    with socket.create_connection(("127.0.0.1", second.admin)) as waiting:
+        waiting.sendall(b"GET /v1/version?on=cedar HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n" % TOKEN.encode())
+        second.terminate(10)
+        expect(second.process.returncode == 0, "a node that stops while it forwards ends with %d" % second.process.returncode)
+    second.start(["env", "CAIRN_ADMIN__TOKEN=" + TOKEN]).wait_ready()
+    wait_for(lambda: [n["name"] for n in get("/v1/nodes").json() if n["state"] != "reachable"] == ["cedar"], "the loss of a node")
     statuses = {a["name"]: a["status"] for a in ask(first.admin, "GET", "/v1/version?on=all", None, ROOT_LOGIN, timeout=4).json()}
     expect(statuses == {"ash": 200, "birch": 200, "cedar": 503}, "with a frozen node: %s" % statuses)
     third.kill()
