@@ -89,7 +89,8 @@ def same_permissions(workspace):
 
 def own_token_tls_and_audit(workspace):
     certs = Certs(workspace.path)
-    first, second, third = named_cluster(workspace, {"audit.file": "audit", "tls.dir": certs.dir, "admin.tls": "accept"}, (TOKEN, TOKEN, TOKEN + "-other"))
+    settings = {"audit.file": "audit", "tls.dir": certs.dir, "admin.tls": "accept", "peer.tls": "require"}
+    first, second, third = named_cluster(workspace, settings, (TOKEN, TOKEN, TOKEN + "-other"))
     statuses = {a["name"]: a["status"] for a in call(first, ROOT_LOGIN, "GET", "/v1/whoami?on=all").json()}
     expect(statuses == {"ash": 200, "birch": 200, "cedar": 401}, "a node goes by its own admin.token: %s" % statuses)
     set_user(first, "ada", role="admin", password=SECRET)
