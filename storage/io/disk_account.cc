@@ -9,7 +9,7 @@ constexpr uint64_t kCountedMax = uint64_t{1} << 60;  // Sums of a few such numbe
 constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
 // A file whose write has failed is deleted, so some free space after a refusal is no sign of a quota.
 constexpr uint64_t kFreeAfterRefusalMax = 64U << 20;
-constexpr uint64_t kQuotaProbeShare = 8, kQuotaProbeMax = 64U << 20;
+constexpr uint64_t kProbeBeyondQuota = 64U << 20;
 constexpr uint64_t kReserveSteps = 8;  // Between two powers of two.
 
 int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
@@ -34,7 +34,7 @@ void DiskAccount::note_refused_write() {
 
 std::optional<uint64_t> DiskAccount::reserve_beyond_quota() const {
   if (!quota_ || !full_) return std::nullopt;
-  return facts_.reserve + facts_.free + std::min(*quota_ / kQuotaProbeShare + limits_.slack, kQuotaProbeMax);
+  return facts_.reserve + facts_.free + kProbeBeyondQuota;
 }
 
 uint64_t DiskAccount::size() const {

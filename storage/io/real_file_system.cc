@@ -2,8 +2,10 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
@@ -40,6 +42,15 @@ Error errno_error(int code, std::string_view what, const std::string& path) {
   if (code == EEXIST) kind = ErrorCode::kAlreadyExists;
   if (code == EWOULDBLOCK) kind = ErrorCode::kInUse;
   return Error{kind, std::string(what) + " of " + path + ": " + std::generic_category().message(code)};
+}
+
+// The log fills a segment with zeros first, so that no later write to it needs space. On btrfs that holds only for a
+// file with this flag, which it accepts only while the file is empty. Other file systems refuse the flag, or ignore it.
+void forbid_copy_on_write(int fd) {
+  int flags = 0;
+  if (::lseek(fd, 0, SEEK_END) != 0 || ::ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) return;
+  flags |= FS_NOCOW_FL;
+  (void)::ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
 class Descriptor {
@@ -253,6 +264,7 @@ class RealFileSystem final : public FileSystem {
     int fd = retry_open(path, flags);
     if (fd < 0 && errno == EINVAL && (flags & O_DIRECT) != 0) fd = retry_open(path, flags & ~O_DIRECT);
     if (fd < 0) return errno_error(errno, "open", path);
+    if (mode == OpenMode::kLog) forbid_copy_on_write(fd);
     return std::unique_ptr<File>(
         std::make_unique<RealFile>(fd, path, mode == OpenMode::kLog, mode == OpenMode::kReadDirect));
   }

@@ -214,7 +214,7 @@ bool SharedLogImpl::make_room_for_rewrite(uint64_t bytes) {
   const uint64_t needed = waiting_bytes() + align_up(bytes) + kLogAlign;
   if (write_at_ + needed <= segments_.back().file_bytes / 2 || (prepared_ && needed <= prepared_->bytes / 2))
     return true;
-  const uint64_t segment = next_segment_bytes(options_, UINT64_MAX, env_.fs->free_bytes(dir_).value_or(0));
+  const uint64_t segment = next_segment_bytes(options_, UINT64_MAX, free_bytes_for_segments());
   auto claim = try_claim(env_.claim, std::max(needed, segment) + segment, DiskUse::kFreeing);
   if (claim) newest_rewrite_.claim = std::move(*claim);
   return claim.has_value();
@@ -226,8 +226,7 @@ void SharedLogImpl::work_ahead() {
   const bool half_full = (write_at_ + waiting_bytes()) * 2 > last.file_bytes;
   if (durable_ >= newest_rewrite_.end && (prepared_ || !half_full)) newest_rewrite_.claim.set(0);
   if (wanted_bytes_ != 0 || (!prepared_ && half_full)) {
-    const auto free = env_.fs->free_bytes(dir_);
-    usual_bytes_ = next_segment_bytes(options_, live_bytes(), free ? *free : 0);
+    usual_bytes_ = next_segment_bytes(options_, live_bytes(), free_bytes_for_segments());
     spares_max_ = options_.recycled_segments_max;
     prepare(std::max(wanted_bytes_, usual_bytes_));
   } else if (!dead_.empty() && dead_.front().named_by <= durable_batch_ &&
@@ -235,6 +234,11 @@ void SharedLogImpl::work_ahead() {
     remove_dead();
   }
   watch();
+}
+
+// A quota does not show in the free space. So segments have their smallest size for as long as give_back() is called.
+uint64_t SharedLogImpl::free_bytes_for_segments() const {
+  return env_.clock->now() < ask_again_.at ? 0 : env_.fs->free_bytes(dir_).value_or(0);
 }
 
 bool SharedLogImpl::fits_again(uint64_t file_bytes, uint64_t wanted) const {

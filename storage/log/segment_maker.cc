@@ -37,6 +37,8 @@ Result<bool> SegmentMaker::fill() {
     CAIRN_TRY(const bool stale, fs_.exists(temporary_));
     if (stale) CAIRN_TRY_VOID(fs_.remove(temporary_));
     CAIRN_TRY(file_, fs_.open(temporary_, OpenMode::kCreateNew));
+    // A file system learns only from an empty file that it is a log, which must be overwritten in place.
+    CAIRN_TRY_VOID(fs_.open(temporary_, OpenMode::kLog));
     CAIRN_TRY_VOID(file_->write_at(0, encode_segment_header({.sequence = sequence_, .bytes = bytes_})));
     filled_ = kLogAlign;
   }

@@ -94,6 +94,7 @@ class SharedLogImpl final : public SharedLog {
   void vouch();
   uint64_t current() const { return segments_.back().sequence; }
   uint64_t waiting_bytes() const;
+  uint64_t free_bytes_for_segments() const;
 
   Environment env_;
   std::string dir_;

@@ -40,7 +40,10 @@ function(cairn_process_test name tier seconds)
       list(APPEND options ${option})
     endif()
   endforeach()
-  cairn_add_test(${test} ${ARG_KIND} ${seconds} ${options} CLOCKS NEEDS ${ARG_NEEDS} AFTER ${ARG_AFTER}
+  if(ARG_AFTER)
+    list(APPEND options AFTER ${ARG_AFTER})
+  endif()
+  cairn_add_test(${test} ${ARG_KIND} ${seconds} ${options} CLOCKS NEEDS ${ARG_NEEDS}
     COMMAND env CAIRND=$<TARGET_FILE:cairnd> ${script_of_${name}} ${ARG_ONLY} ${choice})
 endfunction()
 

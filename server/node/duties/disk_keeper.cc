@@ -21,6 +21,7 @@ constexpr uint64_t kSegmentsOfShortLog = 3;
 // What the reserve gives up for a write that has failed stays free so long.
 constexpr Duration kRegrowthPause = 5 * kSecond;
 constexpr Duration kProbeQuotaEvery = 2 * kSecond;
+constexpr uint64_t kQuotaProbeStepMin = 1U << 20;
 constexpr uint64_t kFreedForStart = 64U << 20;
 constexpr uint64_t kReserveGrowthMax = 16U << 20;  // At once, for the loop waits for it.
 constexpr uint64_t kDeletionsShare = 8;            // Of the tables.
@@ -155,13 +156,22 @@ void DiskKeeper::note_refused_write() {
                                           account_.size() >> 20));
 }
 
+// A large write that was refused says little about the space below it, and an estimate that is too low would keep
+// compactions from ever freeing room. So the reserve grows for a moment until it is refused, which measures the quota.
 void DiskKeeper::probe_quota(Instant now) {
   const std::optional<uint64_t> trial = account_.reserve_beyond_quota();
   if (!trial || now < probe_at_) return;
   probe_at_ = now + kProbeQuotaEvery;
   const uint64_t before = reserve_.bytes();
-  (void)reserve_.resize(*trial);
-  if (reserve_.bytes() == *trial) account_.forget_quota();
+  bool fits = true;
+  for (uint64_t step = kQuotaProbeStepMin; fits && reserve_.bytes() < *trial; step *= 2) {
+    const uint64_t bytes = std::min(reserve_.bytes() + step, *trial);
+    fits = reserve_.resize(bytes) && reserve_.bytes() == bytes;
+  }
+  note_refused_write();
+  if (fits) probe_at_ = regrow_at_ = now;
+  // Without a known quota only the reserve protects the debts, so there must be room for all of it first.
+  if (fits && !account_.full()) account_.forget_quota();
   (void)reserve_.resize(before);
   measure();
 }
@@ -181,13 +191,11 @@ std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use)
 
 bool DiskKeeper::make_room() {
   measure();
+  note_refused_write();
   regrow_at_ = loop_.now() + kRegrowthPause;
   const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
   const uint64_t kept_for_start = std::min(before, account_.facts().debts.start);
   resize_reserve(open_ ? std::max(before - std::min(before, piece), kept_for_start) : 0);
-  // This comes last, so that the piece counts as spent. A file system that copies on write needs it even for an
-  // overwrite.
-  note_refused_write();
   return reserve_.bytes() < before;
 }
 

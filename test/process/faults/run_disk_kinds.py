@@ -101,7 +101,10 @@ def quota(workspace):
     for words in (["quota", "enable", volume.path], ["subvolume", "create", limited], ["qgroup", "limit", "100M", limited]):
         must([*volume.prefix, "btrfs", *words])
     with volume.serving(workspace, folder="limited") as (node, client):
-        keys = fill(client, "first")
+        keys = []
+        for number in range(3):  # A short log leaves room for more.
+            keys += fill(client, "first%d" % number)
+            wait_for(lambda: int(info(node.client, "persistence")["disk_log_live"]) < 16 << 20, "the log to be flushed", 60, 0.1)
         expect(set(client.pipeline([("DEL", key) for key in keys[::2]])) == {1}, "deletions within the quota")
         wait_for_writes(client)
         kept = keys[1::2] + fill(client, "second")

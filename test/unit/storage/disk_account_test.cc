@@ -63,7 +63,7 @@ TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
   measure(64, 16, 3900);
   CHECK(account.full());
   CHECK(account.size() == 80 * kMiB);
-  CHECK(account.reserve_beyond_quota() == 26 * kMiB);
+  CHECK(account.reserve_beyond_quota() == 80 * kMiB);
 
   SECTION("deletions make room within it") {
     measure(30, 20, 3930);
