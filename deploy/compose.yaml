@@ -19,7 +19,7 @@ x-cairn: &cairn
 
 x-config: &config {type: volume, source: secrets, target: /etc/cairn, read_only: true, volume: {nocopy: true}}
 
-# Other containers use the internal ports 6379 and 9379, and are sent to node1, node2 and node3. The published ports lead
+# Other containers use the internal ports 6379 and 9379, and are sent to 172.30.68.x. The published ports lead
 # to 16379 (from cairn-make-config) and 19379, whose clients are sent to 127.0.0.1.
 x-ports: &ports
   CAIRN_CLIENT__INTERNAL_LISTEN: 0.0.0.0:6379
@@ -64,7 +64,7 @@ services:
     command: ["--bootstrap", "--initial-nodes", "3", "--join", "172.30.67.12:7379,172.30.67.13:7379"]
     environment:
       <<: *ports
-      CAIRN_CLIENT__INTERNAL_ADVERTISE: node1:6379
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: 172.30.68.11:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6379
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6379
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9379
@@ -73,7 +73,9 @@ services:
     ports: ["127.0.0.1:6379:16379", "127.0.0.1:8379:8379", "127.0.0.1:9379:19379"]
     volumes: ["node1:/data", *config, "backups:/backups"]
     networks:
-      default: {}
+      default:
+        ipv4_address: 172.30.68.11
+        mac_address: "02:42:ac:1e:44:0b"
       cairn:
         ipv4_address: 172.30.67.11
   node2:
@@ -82,7 +84,7 @@ services:
     command: ["--join", "172.30.67.11:7379,172.30.67.13:7379"]
     environment:
       <<: *ports
-      CAIRN_CLIENT__INTERNAL_ADVERTISE: node2:6379
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: 172.30.68.12:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6380
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6380
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9380
@@ -91,7 +93,9 @@ services:
     ports: ["127.0.0.1:6380:16379", "127.0.0.1:8380:8379", "127.0.0.1:9380:19379"]
     volumes: ["node2:/data", *config, "backups:/backups"]
     networks:
-      default: {}
+      default:
+        ipv4_address: 172.30.68.12
+        mac_address: "02:42:ac:1e:44:0c"
       cairn:
         ipv4_address: 172.30.67.12
   node3:
@@ -100,7 +104,7 @@ services:
     command: ["--join", "172.30.67.11:7379,172.30.67.12:7379"]
     environment:
       <<: *ports
-      CAIRN_CLIENT__INTERNAL_ADVERTISE: node3:6379
+      CAIRN_CLIENT__INTERNAL_ADVERTISE: 172.30.68.13:6379
       CAIRN_CLIENT__ADVERTISE: 127.0.0.1:6381
       CAIRN_CLIENT__TLS_ADVERTISE: 127.0.0.1:6381
       CAIRN_CLIENT__CLUSTER_ADVERTISE: 127.0.0.1:9381
@@ -109,13 +113,15 @@ services:
     ports: ["127.0.0.1:6381:16379", "127.0.0.1:8381:8379", "127.0.0.1:9381:19379"]
     volumes: ["node3:/data", *config, "backups:/backups"]
     networks:
-      default: {}
+      default:
+        ipv4_address: 172.30.68.13
+        mac_address: "02:42:ac:1e:44:0d"
       cairn:
         ipv4_address: 172.30.67.13
   example:
     profiles: [example]
     build: ./example
-    command: ["--client", "cluster", "node1:6379", "node2:6379", "node3:6379"]   # or --client sentinel
+    command: ["--client", "cluster", "172.30.68.11:6379", "172.30.68.12:6379", "172.30.68.13:6379"]   # or --client sentinel
     depends_on:
       secrets: {condition: service_completed_successfully}
     read_only: true
@@ -170,9 +176,16 @@ volumes:
   node2:
   node3:
 
-# The nodes call each other at fixed addresses: the name of a container that is down resolves slowly or not at all, just
-# when it matters. They are in the network `default` too, which every service joins that names no network.
+# Fixed addresses: the name of a container that is down resolves slowly or not at all, just when it matters. With a
+# new MAC address, a restarted node would be out of reach for clients until their ARP entries expire.
 networks:
+  # Every service that names no network joins this one. It has a name of its own, because a cairn_default may exist with
+  # another subnet.
+  default:
+    name: ${COMPOSE_PROJECT_NAME}_clients
+    ipam:
+      config:
+        - {subnet: 172.30.68.0/24, ip_range: 172.30.68.128/25}
   cairn:
     ipam:
       config:

@@ -1,6 +1,7 @@
 """An application that keeps writing while nodes fail. It sets one key after the other, and prints each when it is stored."""
 import argparse
 import itertools
+import logging
 import pathlib
 import signal
 import sys
@@ -12,18 +13,24 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.sentinel import Sentinel
 
 # A container that has died answers nothing, so only a timeout tells the client to look for another node.
-TIMEOUT_S = 0.5
+CONNECT_TIMEOUT_S = 0.2
+REPLY_TIMEOUT_S = 1
 KEYS_EXPIRE_S = 3600
+
+
+class ImpatientCluster(RedisCluster):
+    """redis-py 4 tries a dead node five times before it reads the slot map again. Two attempts are enough to follow a MOVED."""
+    RedisClusterRequestTTL = 2
 
 
 def connect(kind: str, nodes: list[tuple[str, int]], secrets: pathlib.Path) -> Any:
     options: dict[str, Any] = {"password": (secrets / "password").read_text().rstrip("\n"),
-                               "socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S}
+                               "socket_timeout": REPLY_TIMEOUT_S, "socket_connect_timeout": CONNECT_TIMEOUT_S}
     if (secrets / "ca.crt").exists():
-        options.update(ssl=True, ssl_ca_certs=str(secrets / "ca.crt"))
+        options.update(ssl=True, ssl_check_hostname=True, ssl_ca_certs=str(secrets / "ca.crt"))
     if kind == "sentinel":
         return Sentinel(nodes, sentinel_kwargs=options, **options).master_for("mymaster")
-    return RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes], cluster_error_retry_attempts=1, **options)
+    return ImpatientCluster(startup_nodes=[ClusterNode(*node) for node in nodes], cluster_error_retry_attempts=1, **options)
 
 
 def main() -> None:
@@ -36,6 +43,7 @@ def main() -> None:
     arguments = parser.parse_args()
     nodes = [(host, int(port)) for host, _, port in (node.rpartition(":") for node in arguments.nodes)]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))  # Process 1 of a container would ignore the signal.
+    logging.disable()  # redis-py 4 logs a traceback for every MOVED.
     client = None
     for number in itertools.count(1):
         key, began = f"{arguments.prefix}{number}", time.monotonic()

@@ -238,8 +238,8 @@ class Writer:
             secrets = engine.must("podman", "volume", "inspect", "--format", "{{.Mountpoint}}", "cairn_client").strip()
             command = ["/usr/bin/python3", "-u", "example/writer.py", *options, "--secrets", secrets, *("127.0.0.1:%d" % (6379 + i) for i in range(3))]
         else:
-            command = ["podman", "run", "--rm", "--network", "cairn_default", "-v", "cairn_client:/run/cairn:ro", "cairn-example", *options,
-                       *(node + ":6379" for node in NODES)]
+            command = ["podman", "run", "--rm", "--network", "cairn_clients", "-v", "cairn_client:/run/cairn:ro", "cairn-example", *options,
+                       *yaml.safe_load((engine.project / "compose.yaml").read_text())["services"]["example"]["command"][2:]]
         with open(self.log, "w") as out:
             self.process = subprocess.Popen([*engine.prefix, *command], env=engine.environment, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
 
