@@ -2,9 +2,9 @@
 import argparse
 import itertools
 import logging
+import os
 import pathlib
 import signal
-import sys
 import time
 from typing import Any
 
@@ -30,7 +30,7 @@ def connect(kind: str, nodes: list[tuple[str, int]], secrets: pathlib.Path) -> A
         options.update(ssl=True, ssl_check_hostname=True, ssl_ca_certs=str(secrets / "ca.crt"))
     if kind == "sentinel":
         return Sentinel(nodes, sentinel_kwargs=options, **options).master_for("mymaster")
-    return ImpatientCluster(startup_nodes=[ClusterNode(*node) for node in nodes], cluster_error_retry_attempts=1, **options)
+    return ImpatientCluster(startup_nodes=[ClusterNode(*node) for node in nodes], require_full_coverage=True, cluster_error_retry_attempts=1, **options)
 
 
 def main() -> None:
@@ -42,7 +42,7 @@ def main() -> None:
     parser.add_argument("--every", type=float, default=0.5, help="seconds between two writes")
     arguments = parser.parse_args()
     nodes = [(host, int(port)) for host, _, port in (node.rpartition(":") for node in arguments.nodes)]
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))  # Process 1 of a container would ignore the signal.
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))  # Process 1 of a container would ignore the signal.
     logging.disable()  # redis-py 4 logs a traceback for every MOVED.
     client = None
     for number in itertools.count(1):

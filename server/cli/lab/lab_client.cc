@@ -120,7 +120,7 @@ CliCommand lab_command(std::string_view name, std::string_view summary, std::vec
 std::string_view lab_verb(std::string_view name) { return name.substr(name.find(' ') + 1); }
 
 CliCommand lab_node_command(std::string_view name, std::string_view summary) {
-  return lab_command(name, summary, {{"node", "NODE", "its id", true}}, [name](const OperatorCall& call) {
+  return lab_command(name, summary, {{"node", "N", "the id of the node", true}}, [name](const OperatorCall& call) {
     return throw_lab_switch(call, fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_verb(name)));
   });
 }

@@ -1,6 +1,7 @@
 """The commands that the manual tells an operator to type."""
 import glob
 import os
+import re
 
 from harness.cluster import ROOT, expect
 
@@ -14,7 +15,7 @@ def read_recipes():
         page, heading, in_block = os.path.basename(path).removesuffix(".md"), "", False
         with open(path) as file:
             for line in file if page not in PAGES_WITHOUT_RECIPES else ():
-                expect("curl" not in line, "%s needs curl: %s" % (page, line))
+                expect(not re.search(r"\bcurl\b", line), "%s needs curl: %s" % (page, line))
                 if line.lstrip().startswith("```"):
                     in_block = not in_block
                 elif in_block:

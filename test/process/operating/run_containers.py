@@ -312,7 +312,7 @@ def example(deployment: Deployment) -> None:
 
 
 def failover(deployment: Deployment, label: str = "plain") -> None:
-    """Each node is killed in turn, and stays down until all four clients have written to every range without it."""
+    """Each node is killed in turn, and stays down until all four clients have made 80 writes without it."""
     folder = os.path.join(deployment.engine.folder, label)
     os.makedirs(folder, exist_ok=True)
     with contextlib.ExitStack() as stack:
