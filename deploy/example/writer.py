@@ -8,9 +8,9 @@ import signal
 import time
 from typing import Any
 
-import redis
-from redis.cluster import ClusterNode, RedisCluster
-from redis.sentinel import Sentinel
+import redis  # type: ignore[import]
+from redis.cluster import ClusterNode, RedisCluster  # type: ignore[import]
+from redis.sentinel import Sentinel  # type: ignore[import]
 
 # A container that has died answers nothing, so only a timeout tells the client to look for another node.
 CONNECT_TIMEOUT_S = 0.2
@@ -18,7 +18,7 @@ REPLY_TIMEOUT_S = 1
 KEYS_EXPIRE_S = 3600
 
 
-class ImpatientCluster(RedisCluster):
+class ImpatientCluster(RedisCluster):  # type: ignore[misc]
     """redis-py 4 tries a dead node five times before it reads the slot map again. Two attempts are enough to follow a MOVED."""
     RedisClusterRequestTTL = 2
 

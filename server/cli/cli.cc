@@ -136,7 +136,10 @@ int run_config(const CliInput& input, bool show) {
   if (show) return print(config::show(*config));
   const auto doubts = check_certificates(*config);
   if (!doubts) return wrong_argument(doubts.error().message);
-  const auto of_log_files = check_log_files(*config, file);
+  const auto of_log_files =
+      check_log_files({{"audit.file", config->origins.at("audit.file"), config->audit_file, false},
+                       {"log.file", config->origins.at("log.file"), config->log_file, true}},
+                      file);
   if (!of_log_files) return wrong_argument(of_log_files.error().message);
   for (const auto& warnings : {config->warnings, *doubts, *of_log_files}) {
     for (const std::string& warning : warnings) std::fprintf(stderr, "warning: %s\n", warning.c_str());

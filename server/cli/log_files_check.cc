@@ -19,12 +19,6 @@ namespace {
 constexpr const char* kServiceAccount = "cairn";
 constexpr std::string_view kServiceLogFolder = "/var/log/cairn";
 
-struct LogFile {
-  std::string key;
-  std::filesystem::path path;
-  bool creates_folders = false;
-};
-
 // The account of the packaged service, if systemd runs here and the file is one of that service. Otherwise null.
 const passwd* service_account_for(const std::string& config_file) {
   std::error_code error;
@@ -74,14 +68,13 @@ bool is_writable_in_sandbox(const LogFile& file) {
 
 }  // namespace
 
-Result<std::vector<std::string>> check_log_files(const config::NodeConfig& config, const std::string& config_file) {
+Result<std::vector<std::string>> check_log_files(const std::vector<LogFile>& files, const std::string& config_file) {
   const passwd* account = service_account_for(config_file);
   std::vector<std::string> warnings;
-  for (const LogFile& file :
-       {LogFile{"audit.file", config.audit_file, false}, LogFile{"log.file", config.log_file, true}}) {
+  for (const LogFile& file : files) {
     if (file.path.empty() || (account != nullptr && is_in_folder_made_by_systemd(file))) continue;
     const std::string subject =
-        fmt::format("{}: `{}` is {}", config.origins.at(file.key), file.key, config::visible(file.path.native()));
+        fmt::format("{}: `{}` is {}", file.origin, file.key, config::visible(file.path.native()));
     const int failure = account != nullptr ? log_file_errno_as(*account, file) : log_file_errno(file);
     const std::string reason = std::generic_category().message(failure);
     if (account == nullptr) {

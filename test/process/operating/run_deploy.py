@@ -419,7 +419,8 @@ def compose(workspace):
         expect(spec["stop_grace_period"] == "10s" and spec["restart"] == "on-failure" and spec["hostname"] == name, name)
         expect("ulimits" not in spec, "%s asks for limits that a host may refuse" % name)
         published = dict((p.split(":")[2], ":".join(p.split(":")[:2])) for p in spec["ports"])
-        expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["16379"] and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
+        expect(spec["environment"]["CAIRN_CLIENT__ADVERTISE"] == published["16379"]
+               and spec["environment"]["CAIRN_ADMIN__ADVERTISE"] == published["8379"], name)
         expect(spec["environment"]["CAIRN_CLIENT__CLUSTER_LISTEN"] == "0.0.0.0:19379"
                and spec["environment"]["CAIRN_CLIENT__CLUSTER_ADVERTISE"] == published["19379"], "%s: the cluster port" % name)
     given = make_config(workspace, {"CAIRN_REQUIREPASS": "of cairn.env"})
