@@ -3,9 +3,10 @@
 
 #include <algorithm>
 #include <atomic>
+#include <iterator>
 
+#include "base/text.h"
 #include "server/admin/jobs/granted_jobs.h"
-#include "server/admin/jobs/job_lookup.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
 #include "server/node/node_admin.h"
@@ -19,6 +20,48 @@ using nlohmann::json;
 constexpr Duration kJobWaitMax = 60 * kSecond;
 constexpr Duration kFirstJobPause = 5 * kMillisecond, kLongestJobPause = 250 * kMillisecond;
 constexpr size_t kJobWaitersMax = 32;  // Each holds a connection, and half of those stay free for other requests.
+
+// An id that ends with "@NODE" names the only node that knows the job. None: the id names no node.
+std::optional<NodeId> owner_of_job(std::string_view id) {
+  const size_t mark = id.rfind('@');
+  NodeId owner;
+  if (mark == std::string_view::npos || !parse_whole_text(id.substr(mark + 1), owner.value)) return std::nullopt;
+  return owner;
+}
+
+// Whether other nodes may know this job if this one does not, because it lags or has restarted.
+bool is_known_cluster_wide(std::string_view id) {
+  return !id.contains('@') && (id.starts_with("range-") || id.starts_with("decommission-") ||
+                               id.starts_with("backup-") || id.starts_with("index-"));
+}
+
+std::vector<Job> jobs_of_directory(const NodeAdmin& node) {
+  std::vector<Job> jobs = node.jobs();
+  std::ranges::move(ended_jobs(node.directory(), node.identity().given_up), std::back_inserter(jobs));
+  return jobs;
+}
+
+// The running ones come first.
+std::vector<Job> known_jobs(const AdminSources& sources) {
+  std::vector<Job> jobs = jobs_of_directory(*sources.node);
+  std::ranges::move(sources.node->job_history().ended(), std::back_inserter(jobs));
+  std::ranges::move(sources.jobs->all(), std::back_inserter(jobs));
+  std::ranges::stable_partition(jobs, [](const Job& job) { return !job.has_ended(); });
+  return jobs;
+}
+
+std::optional<Job> find_job(const AdminSources& sources, std::string_view id) {
+  std::optional<Job> job = sources.jobs->find(id);
+  if (job) return job;
+  const std::optional<NodeId> owner = owner_of_job(id);
+  if (owner && *owner != sources.node->identity().node) return std::nullopt;
+  const std::string_view name = owner ? id.substr(0, id.rfind('@')) : id;
+  const std::vector<Job> jobs = jobs_of_directory(*sources.node);
+  const auto found = std::ranges::find(jobs, name, &Job::id);
+  job = found != jobs.end() ? std::optional(*found) : sources.node->job_history().find(name);
+  if (job) job->id = id;
+  return job;
+}
 
 json job_json(const Directory& directory, const Job& job) {
   return {{"id", job.id},

@@ -9,7 +9,10 @@
 
 #include "base/result.h"
 #include "server/cluster/wire/requests.h"
-#include "sharding/range_descriptor.h"
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}
 
 namespace cairn::server {
 

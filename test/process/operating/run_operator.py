@@ -17,7 +17,7 @@ from harness.runner import Runner
 
 # Recipes that need a service manager or containers, or that other tests are about.
 ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
-             "installing: As a service: systemd": "run_package.py", "installing: Containers": "run_containers.py",
+             "installing: As a service: systemd": "run_package.py", "installing: The tarball": "run_package.py",
              "memory: Memory and open files": "run_memory_budget.py",
              "configuration: Configuration": "run_configuration.py", "moving-in: From an RDB file": "run_import.py",
              **{"moving-in: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
