@@ -4,12 +4,21 @@ import random
 import re
 
 from harness.cluster import Cluster, expect
-from harness.redis_server import redis_port
+from harness.redis_server import IN_SCRIPTS_AFTER_7_0, is_after_7_0, redis_port
 from harness.resp import Client, Error
 from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
 
 CALLS_OF_RULE = 25
 IN_SCRIPT = "local r = redis.pcall(unpack(ARGV)); return {type(r) == 'table' and r.err or '', redis.acl_check_cmd(unpack(ARGV))}"
+# Later versions have reworded the denials: their words, and those of Redis 7.0.
+REWORDED = [
+    ("^User u has", "This user has"),
+    ("NOPERM User u has", "NOPERM this user has"),
+    ("NOPERM No permissions to access a (key|channel)", r"NOPERM this user has no permissions to access one of the \1s used as arguments"),
+    ("ACL failure in script: User u has no permissions to run the '.*' command", "The user executing the script can't run this command or subcommand"),
+    ("ACL failure in script: No permissions to access a key",
+     "The user executing the script can't access at least one of the keys mentioned in the command arguments"),
+    ("ACL failure in script: No permissions to access a channel", "The user executing the script can't publish to the channel mentioned in the command")]
 
 
 @contextlib.contextmanager
@@ -48,6 +57,24 @@ def sorts_by_pattern(argv):
     return argv[0].startswith("SORT") and ("GET" in argv or "BY" in argv)
 
 
+def is_judged_otherwise_later(argv):
+    return (argv[0] in ("WAIT", "WAITAOF")  # They have joined @blocking.
+            or (argv[0] == "COMMAND" and argv[1].startswith("GETKEYS") and len(argv) == 3)  # A name without arguments is enough.
+            # Only later COMMAND DOCS allow a PFMERGE without sources. Redis 7.0 and 8.0 do not check its key; Cairn does.
+            or (argv[0] == "PFMERGE" and len(argv) == 2))
+
+
+def in_words_of_7_0(reply):
+    if isinstance(reply, list):
+        return [in_words_of_7_0(item) for item in reply]
+    if isinstance(reply, bytes):
+        return in_words_of_7_0(reply.decode("latin1")).encode("latin1")
+    if isinstance(reply, str):
+        for later, earlier in REWORDED:
+            reply = type(reply)(re.sub(later, earlier, reply))
+    return reply
+
+
 def denial(reply):
     text = reply[0].decode("latin1") if isinstance(reply, list) and reply and isinstance(reply[0], bytes) else reply
     return text if isinstance(text, str) and re.search("NOPERM|The user executing|ACL permissions", text) else None
@@ -56,6 +83,8 @@ def denial(reply):
 def meaning(user, with_commands):
     fields = dict(pairs(user))
     fields[b"commands"] = sorted(fields[b"commands"].lower().split()) if with_commands else None
+    if is_after_7_0():  # A new user has this flag there.
+        fields[b"flags"] = [flag for flag in fields.get(b"flags", []) if flag != b"sanitize-payload"]
     fields[b"keys"] = re.sub(rb"%RW~", b"~", fields[b"keys"])
     fields[b"selectors"] = [meaning(one, with_commands) for one in fields.get(b"selectors", [])]
     return fields
@@ -68,7 +97,16 @@ def same_description(ours, theirs, history):
     expect(meaning(got, False) == meaning(wanted, False), "GETUSER after %r:\n  cairn %r\n  redis %r" % (history, got, wanted))
     line = next(line for line in ours("ACL", "LIST") if line.startswith(b"user u "))
     _, loaded, copy = theirs.pipeline([("ACL", "DELUSER", "copy"), ("ACL", "SETUSER", "copy", *line.split(b" ")[2:]), ("ACL", "GETUSER", "copy")])
-    expect(loaded == b"OK" and meaning(copy, True) == meaning(wanted, True), "Redis reads %r: %r\n  as %r\n  not %r" % (line, loaded, copy, wanted))
+    with_commands = not is_after_7_0()  # Later versions repeat the rules as given, also those without effect. See same_verdicts().
+    expect(loaded == b"OK" and meaning(copy, with_commands) == meaning(wanted, with_commands),
+           "Redis reads %r: %r\n  as %r\n  not %r" % (line, loaded, copy, wanted))
+
+
+def same_verdicts(theirs, asked, history):
+    """The user that Redis has read from Cairn's description may do what its own may."""
+    got, wanted = (theirs.pipeline([("ACL", "DRYRUN", user, *argv) for argv in asked]) for user in ("copy", "u"))
+    for argv, a, b in zip(asked, got, wanted):
+        expect((a == b"OK") == (b == b"OK"), "%r after %r:\n  by Cairn's description %r\n  by the rules %r" % (argv, history, a, b))
 
 
 def beside_redis(workspace, count, seed):
@@ -80,6 +118,8 @@ def beside_redis(workspace, count, seed):
 
         def same(what, asked, who, view=lambda reply: reply):
             replies = [side[who].pipeline(asked) for side in sides]
+            if is_after_7_0():
+                replies[1] = in_words_of_7_0(replies[1])
             for argv, got, wanted in zip(asked, *replies):
                 expect(view(got) == view(wanted), "%s %r, seed %d, after %r:\n  cairn %r\n  redis %r" % (what, argv, seed, history, got, wanted))
             return replies[1]
@@ -98,12 +138,16 @@ def beside_redis(workspace, count, seed):
             same("rules", [("ACL", "SETUSER", "u", *words)], 0)
             same_description(ours, theirs, history)
             asked = [calls.of(rng.choice(names + ["get", "set", "select", "publish", "bitfield", "subscribe", "psubscribe"] * 4)) for _ in range(CALLS_OF_RULE)]
+            if is_after_7_0():
+                same_verdicts(theirs, asked, history)
+                asked = [argv for argv in asked if not is_judged_otherwise_later(argv)]
             plain = [argv for argv in asked if not sorts_by_pattern(argv) and not ("STORE" in argv and "STOREDIST" in argv)]
             verdicts = same("DRYRUN", [("ACL", "DRYRUN", "u", *argv) for argv in plain], 0)
             refused = [argv for argv, verdict in zip(plain, verdicts) if isinstance(verdict, bytes) and verdict != b"OK"]
             real = refused + [argv for argv in plain if argv not in refused and harmless(argv)]
             same("the command", real, 1, denial)
-            same("the script", [("EVAL", IN_SCRIPT, 0, *argv) for argv in real[::3]], 1,
+            scripted = [argv for argv in real[::3] if not (is_after_7_0() and argv[0] in IN_SCRIPTS_AFTER_7_0)]
+            same("the script", [("EVAL", IN_SCRIPT, 0, *argv) for argv in scripted], 1,
                  lambda reply: (denial(reply), reply[1:] if isinstance(reply, list) else None))
             same("SORT", [argv for argv in asked if sorts_by_pattern(argv)], 1, lambda reply: denial(reply) is None)
             denied, ran = denied + len(refused), ran + len(real)

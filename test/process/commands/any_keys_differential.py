@@ -1,7 +1,8 @@
 """Random commands on keys of any slots, for Cairn and for a redis-server: in pipelines, in transactions, under WATCH beside
 a rival, and in scripts and functions that declare all, some or none of their keys."""
-from harness.collection_comparison import ALONE, Comparison, ask, has_later_option, overflows_in_redis, waits_long
+from harness.collection_comparison import ALONE, Comparison, ask, counts_from_the_end, has_later_option, overflows_in_redis, waits_long
 from harness.collection_grammar import FILLING, GENERIC, TEMPLATES, Grammar
+from harness.redis_server import IN_SCRIPTS_AFTER_7_0, is_after_7_0
 
 # LCS has a limit, so it gets only the keys that stay short.
 STRINGS = """(MSET|MSET|MSETNX) {<text> <value>}; (MSET|MSETNX) {<short> <m>}; (MGET|EXISTS|TOUCH) {<string>}; (DEL|UNLINK) <string> <string>;
@@ -45,7 +46,8 @@ class SpreadGrammar(Grammar):
 
     def batch(self, most):
         commands = [self.next() for _ in range(self.rng.randint(1, most))]
-        return [argv for argv in commands if argv[0] not in ALONE and not overflows_in_redis(argv) and not has_later_option(argv)]
+        return [argv for argv in commands if argv[0] not in ALONE and not overflows_in_redis(argv) and not has_later_option(argv)
+                and not counts_from_the_end(argv)]
 
     def value(self, kind):
         rng = self.rng
@@ -94,7 +96,7 @@ class SpreadComparison(Comparison):
                 self.watched(grammar, commands)
             elif form == "script":
                 # A script may not block. Where such a command is wrong in another way too, the servers name different errors.
-                self.scripted(grammar, [argv for argv in commands if "BLOCK" not in argv])
+                self.scripted(grammar, [argv for argv in commands if "BLOCK" not in argv and not (is_after_7_0() and argv[0] in IN_SCRIPTS_AFTER_7_0)])
             else:
                 self.run(commands, atomic=form == "EXEC" or any(map(waits_long, commands)))
         self.contents(grammar.keys + grammar.shorts)

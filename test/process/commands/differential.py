@@ -8,9 +8,11 @@ Errors are compared word for word, values by value, the lists of HGETALL and its
 with a tolerance; what HRANDFIELD chose is held against an HGETALL behind it; of SCAN and HSCAN whole iterations are
 compared; transactions have another connection write in between. Keys of commands that take several of one slot share a tag. redis-server is told to limit strings to 32 MiB as
 Cairn does. One half of the commands runs in RESP2, the other in RESP3. Prints `commands=N mismatches=M existing=P%`; exit code 1 on a mismatch.
+Beside a later redis-server than 7.0, the cases in which Redis has changed since are left out.
 Needs only the standard library.
 """
 import argparse
+import functools
 import random
 import shutil
 import signal
@@ -19,6 +21,7 @@ import time
 
 import differential_multi
 import differential_walk
+from harness.redis_server import is_after_7_0
 from harness.typed_resp import Client, Error, Map, Set, Status, shape, start_redis
 
 TTL_TOLERANCE_MS = 5000
@@ -352,8 +355,16 @@ def pairs(reply, proto):
         sorted(zip(reply[::2], reply[1::2]))
 
 
-def same(argv, ours, theirs, proto):
+def is_refused_earlier(name, ours, theirs):
+    """Later versions check the range of BITCOUNT and BITPOS first, also if the key is missing or of another type."""
+    return name in (b"BITCOUNT", b"BITPOS") and theirs in ("ERR syntax error", "ERR value is not an integer or out of range") and \
+        (ours in (0, -1) or str(ours).startswith("WRONGTYPE"))
+
+
+def same(argv, ours, theirs, proto, after_7_0):
     name = argv[0].upper()
+    if after_7_0 and is_refused_earlier(name, ours, theirs):
+        return True
     if isinstance(theirs, Error) or isinstance(ours, Error):
         return ours == theirs
     if name == b"HGETALL":
@@ -415,6 +426,24 @@ EQUAL_ANSWERS = (
     "HSCAN HSCAN,nosuch HSCAN,nosuch,x HSCAN,nosuch,0 HSCAN,nosuch,0,COUNT,x HSCAN,nosuch,-1 KEYS KEYS,a,b KEYS,nosuch* RANDOMKEY,x SWAPDB,0 "
     "MULTI,x EXEC EXEC,x DISCARD DISCARD,x WATCH UNWATCH UNWATCH,x MULTI MULTI WATCH,a GET nosuch,x EXEC MULTI SET,a,b EXEC DEL,a "
     "INFO,nosuch TIME,x RESET,x READONLY,x DBSIZE,x FLUSHALL,x CLIENT,SETNAME, CLIENT,GETNAME").split(" ")
+# What Redis has changed since 7.0, by the names that Checks gives its comparisons.
+CHANGED_AFTER_7_0 = {
+    "HELLO b'version'",
+    "COMMAND GETKEYS PING",  # A name without arguments is enough.
+    "SCAN  COUNT -1", "HSCAN nosuch -1",  # A cursor may not be empty or negative.
+    *("flags of %r" % name for name in b"blmove blpop brpop brpoplpush bzpopmax bzpopmin wait".split()),  # Scripts may call these.
+    "categories of b'wait'",  # It counts as blocking.
+    "tips of b'msetnx'", "tips of b'randomkey'", "tips of b'scan'",  # The first has lost its policies, the others have one more.
+    *("key specifications of %r" % name for name in b"georadius georadiusbymember xread xreadgroup".split()),  # Marked as incomplete.
+    "key specifications of b'sinterstore'",  # The destination is OW instead of RW.
+    "b'since' in the docs of b'client|pause'",  # 3.0.0 instead of 2.9.50
+    # These arguments have become optional.
+    *("b'arguments' in the docs of %r" % name for name in b"geohash geopos pfmerge".split()),
+    # These are grouped in another way.
+    *("b'arguments' in the docs of %r" % name
+      for name in b"bitop client|list config|get georadius georadiusbymember migrate module|loadex psubscribe xinfo|stream".split()),
+}
+LATER_CLIENT_FIELDS = {b"io-thread"}
 
 
 def key_specs(reply):
@@ -427,15 +456,23 @@ def key_specs(reply):
     return reply
 
 
+def unnamed(arguments, as_map):
+    """Later versions have renamed many arguments in COMMAND DOCS, and give each a text to display."""
+    return [{field: unnamed(value, as_map) if field == b"arguments" else value for field, value in as_map(argument).items()
+             if field not in (b"name", b"display_text")} for argument in arguments]
+
+
 class Checks:
     """Commands about connection, server and cluster: compared by type and shape."""
 
-    def __init__(self, ours, theirs, proto):
-        self.ours, self.theirs, self.proto = ours, theirs, proto
+    def __init__(self, ours, theirs, proto, after_7_0):
+        self.ours, self.theirs, self.proto, self.after_7_0 = ours, theirs, proto, after_7_0
         self.done = 0
         self.failed = []
 
     def check(self, good, what, seen=None):
+        if self.after_7_0 and what in CHANGED_AFTER_7_0:
+            return
         self.done += 1
         if not good:
             self.failed.append("%s (RESP%d): %r" % (what, self.proto, seen))
@@ -452,8 +489,11 @@ class Checks:
         self.check(shape(a) == shape(b), " ".join(map(str, argv)), (shape(a), shape(b)))
         return a, b
 
+    def as_map(self, reply):
+        return dict(reply) if self.proto == 3 else dict(zip(reply[::2], reply[1::2]))
+
     def run(self):
-        as_map = (lambda r: dict(r)) if self.proto == 3 else (lambda r: dict(zip(r[::2], r[1::2])))
+        as_map = self.as_map
         a, b = self.both("HELLO", self.proto)
         self.check(type(a) is type(b), "HELLO type", (a, b))
         ours, theirs = as_map(a), as_map(b)
@@ -480,7 +520,8 @@ class Checks:
             a, b = self.like(*argv)
             keys = [f.split(b"=")[0] for f in a.split(b"\n")[0].split(b" ")]
             wanted = [f.split(b"=")[0] for f in b.split(b"\n")[0].split(b" ")]
-            self.check(set(wanted) <= set(keys) and a.endswith(b"\n"), " ".join(argv) + " fields", keys)
+            unknown = LATER_CLIENT_FIELDS if self.after_7_0 else set()
+            self.check(set(wanted) - unknown <= set(keys) and a.endswith(b"\n"), " ".join(argv) + " fields", keys)
         a = self.ours("COMMAND")
         self.check(isinstance(a, list) and all(len(e) == 10 for e in a), "COMMAND entries have 10 elements")
         names = [e[0] for e in a]
@@ -518,6 +559,8 @@ class Checks:
         return self
 
     def same_docs(self, name, a, b):
+        if self.after_7_0:
+            a, b = ({**docs, b"arguments": unnamed(docs.get(b"arguments", []), self.as_map)} for docs in (a, b))
         for field in (b"since", b"group") + (b"arguments",) * (name not in LATER_OPTIONS):
             self.check(a.get(field) == b.get(field), "%r in the docs of %r" % (field, name), (a.get(field), b.get(field)))
 
@@ -558,6 +601,8 @@ def main():
     parser.add_argument("--redis", default="redis-server")
     args = parser.parse_args()
     rng = random.Random(args.seed)
+    after_7_0 = is_after_7_0(args.redis)
+    alike = functools.partial(same, after_7_0=after_7_0)
     process, port, directory = start_redis(args.redis)
     mismatches = total = on_existing = on_keys = 0
     try:
@@ -565,7 +610,7 @@ def main():
         for proto in (2, 3):
             theirs = Client("127.0.0.1", port)
             nodes = [Client(host, int(p)) for host, p in addresses]
-            for checker in [Checks(node, theirs, proto).run() for node in nodes]:
+            for checker in [Checks(node, theirs, proto, after_7_0).run() for node in nodes]:
                 total += checker.done
                 for failure in checker.failed:
                     mismatches += 1
@@ -611,7 +656,7 @@ def main():
                             mismatches += 1
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %r\n  redis %r\n  of %r" % (args.seed, proto, *chosen, every))
                     chosen = (argv, a, b) if argv[0].upper() == b"HRANDFIELD" else None
-                    if not same(argv, a, b, proto):
+                    if not alike(argv, a, b, proto):
                         mismatches += 1
                         if mismatches <= 20:
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %s\n  redis %s" %
@@ -634,7 +679,7 @@ def main():
                             print("MISMATCH seed=%d RESP%d %s: %r, redis %r" % (args.seed, proto, what, a, b))
                 if rng.random() < 0.5:
                     pair = [node, rng.choice(others)]
-                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], same, proto):
+                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], alike, proto):
                         total += 1
                         if not equal:
                             mismatches += 1

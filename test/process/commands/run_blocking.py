@@ -9,16 +9,18 @@ import threading
 import time
 
 from harness.cluster import Cluster, expect, info, wait_for
-from harness.redis_server import redis_port
+from harness.redis_server import is_after_7_0, redis_port
 from harness.resp import Client, Error
 from harness.runner import Runner
 
 GROUP = "XGROUP CREATE s g $ MKSTREAM"
 READ = "XREADGROUP GROUP g c COUNT 1 BLOCK 0 STREAMS s >"
+# Later versions run a woken command anew, so it takes from the first of its keys that has an element, not from the one that woke it.
+WOKEN_BY_SECOND_KEY = ("", ["BLPOP a b 0", "BLPOP a 0"], "MULTI; RPUSH b 1; RPUSH a 2; EXEC")
 # What is there before, the clients that wait in this order, and what happens then.
 SCENES = [
     ("", ["BLPOP a 0", "BRPOP b a 0", "BLMPOP 0 2 b a LEFT COUNT 2", "BLPOP a a 0"], "RPUSH a 1 2 3 4; LPOP a"),
-    ("", ["BLPOP a b 0", "BLPOP a 0"], "MULTI; RPUSH b 1; RPUSH a 2; EXEC"),
+    WOKEN_BY_SECOND_KEY,
     ("", ["BLPOP a 0"], "MULTI; RPUSH a 1; DEL a; EXEC; SET a x; DEL a; SADD a x; FLUSHALL; RPUSH a 2"),
     ("", ["BLPOP c 0", "BLMOVE b c LEFT LEFT 0", "BRPOPLPUSH a b 0"], "RPUSH a 1"),
     ("", ["BRPOPLPUSH a b 0", "BRPOPLPUSH b a 0", "BRPOPLPUSH a a 0"], "RPUSH a 1"),
@@ -68,12 +70,22 @@ def play(ports, scene, proto):
         return run(then), run("DBSIZE; LLEN a; LLEN b"), [unblock(client) for client in clients]
 
 
+def without_errors_of_groups(scene, played):
+    """In later versions, an XREADGROUP whose stream or group goes away ends with the error that a new call would get."""
+    *others, endings = played
+    return *others, ["an error" if command == READ and isinstance(reply, Error) else reply for command, reply in zip(scene[1], endings)]
+
+
 def scenes(workspace):
     ports = start(workspace).ports()
     with redis_port() as port:
         for scene, first in itertools.product(SCENES, range(3)):
+            if is_after_7_0() and scene is WOKEN_BY_SECOND_KEY:
+                continue
             proto = 2 + first % 2
             ours, theirs = play(ports[first:] + ports[:first], scene, proto), play([port], scene, proto)
+            if is_after_7_0():
+                ours, theirs = without_errors_of_groups(scene, ours), without_errors_of_groups(scene, theirs)
             expect(ours == theirs, "%.300r\n  cairn %r\n  redis %r" % (scene, ours, theirs))
 
 

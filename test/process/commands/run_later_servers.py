@@ -60,6 +60,7 @@ class LaterGrammar(Grammar):
 
 class LaterComparison(Comparison):
     unequal_fields = {b"consumers"}  # In Cairn a poll that finds nothing makes no consumer.
+    follows_7_0 = False
 
     def run_scan(self, argv):
         if isinstance(ask(self.theirs, [argv])[0], Error):

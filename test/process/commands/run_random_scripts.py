@@ -8,12 +8,13 @@ What the scripts leave out, because the servers differ there:
 - The order of pairs() over the libraries, and over keys of 32 bytes or more, which Redis hashes in its own way.
 - A reader of load() that fails: Cairn reads all pieces before it compiles, and returns a string where Redis has a table.
 - Nesting deeper than 1,000, which Cairn refuses, and the notes of `cmsgpack` on its authors.
+- Beside a later server than 7.0, what Redis has changed since: see AFTER_7_0 in harness/script_grammar.py.
 """
 import random
 
 from harness.beside_redis import Wire
 from harness.cluster import Cluster, expect
-from harness.redis_server import redis_port
+from harness.redis_server import is_after_7_0, redis_port
 from harness.resp import encode
 from harness.runner import Runner
 from harness.script_grammar import KEYS, TEMPLATES, Grammar
@@ -30,7 +31,7 @@ def commands_of(family, script):
 
 def differences(ours, theirs, family, batches):
     """Yields a description of each reply that differs."""
-    grammar = Grammar(random.Random(family))
+    grammar = Grammar(random.Random(family), is_after_7_0())
     for batch in range(batches):
         commands = [argv for _ in range(BATCH) for argv in commands_of(family, grammar.script(family))]
         proto = 2 + batch % 2

@@ -3,7 +3,7 @@
 import contextlib
 
 from harness.cluster import Cluster, expect, info
-from harness.redis_server import redis_port
+from harness.redis_server import is_after_7_0, redis_port
 from harness.runner import Runner
 from harness.typed_resp import Client, Error
 
@@ -15,10 +15,18 @@ TAKEN = {"maxmemory": "0mb", "maxmemory-policy": "NoEviction", "save": "", "appe
 REFUSED = {"maxmemory": ("much", "a memory value"), "maxmemory-clients": ("1gb", "each connection"),
            "save": ("900 1", "no RDB file"), "busy-reply-threshold": (100, "60 s"), "tls-port": (1, "client.tls_listen")}
 
+# What Redis has added since 7.0 and Cairn does not know: the commands of vector sets, and some parameters.
+LATER_COMMANDS = b"VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VREM VSETATTR VSIM".split()
+LATER_PARAMETERS = b"""aof-rewrite-cpulist bgsave-cpulist bio-cpulist cluster-announce-human-nodename cluster-compatibility-sample-ratio
+    hide-user-data-from-log locale-collate max-new-connections-per-cycle max-new-tls-connections-per-cycle replica-full-sync-buffer-limit
+    server-cpulist set-max-listpack-entries set-max-listpack-value""".split()
+
 
 def commands(node, theirs):
     """Without arguments, so that nothing runs for long."""
     names = [sub[0].split(b"|") for entry in theirs("COMMAND") for sub in entry[9] or [entry]]
+    if is_after_7_0():
+        names = [name for name in names if name[0] not in LATER_COMMANDS]
     for name in names:
         with contextlib.closing(Client("127.0.0.1", node.client)) as ours:
             reply = ours(*name)
@@ -28,6 +36,8 @@ def commands(node, theirs):
         ours("HELLO", proto), theirs("HELLO", proto)
         for argv in map(str.split, EQUAL.split(";")):
             a, b = ours(*argv), theirs(*argv)
+            if is_after_7_0() and argv == ["ACL", "GETUSER", "default"]:  # A new user has one more flag there.
+                (b[1] if proto == 2 else dict(b)[b"flags"]).remove(b"sanitize-payload")
             expect(repr(a) == repr(b), "%r: %r, redis %r" % (argv, a, b))
     role = ours("ROLE")
     expect(role[::2] == [b"master", []] and isinstance(role[1], int), "ROLE: %r" % role)
@@ -39,6 +49,8 @@ def parameters(node, theirs):
     ours = Client("127.0.0.1", node.client)
     theirs("HELLO", 3), ours("HELLO", 3)
     defaults, shown = dict(theirs("CONFIG", "GET", "*")), dict(ours("CONFIG", "GET", "*"))
+    if is_after_7_0():
+        defaults = {name: value for name, value in defaults.items() if name not in LATER_PARAMETERS}
     for name, value in defaults.items():
         expect(name in shown, "CONFIG GET lacks %r" % name)
         expect(ours("CONFIG", "SET", name, shown[name]) == ours("CONFIG", "RESETSTAT"), "%r refuses what it shows" % name)

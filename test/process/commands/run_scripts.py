@@ -6,7 +6,7 @@ import threading
 
 from harness.beside_redis import compare
 from harness.cluster import Cluster, expect, metrics, wait_for
-from harness.redis_server import redis_port
+from harness.redis_server import is_after_7_0, redis_port
 from harness.resp import Client, Error
 from harness.runner import Runner
 
@@ -16,6 +16,7 @@ LIBRARY = ("#!lua name=lib\n"
 COUNTER = "#!lua name=counter\nredis.register_function('count', function(keys) return redis.call('incr', keys[1]) end)"
 MISSES = 'cairn_lsm_cache_misses_total{kind="block"}'
 ONE = hashlib.sha1(b"return 1").hexdigest()
+BLOCKS = """a 1 EVAL "return redis.call('blpop', 'none', 0)" 0"""
 SCENES = [
     ["a 1 SCRIPT FLUSH", f"b 1 EVALSHA {ONE} 0", "a 1 SCRIPT LOAD 'return 1'", f"b 1 EVALSHA {ONE.upper()} 0",
      f"c 1 EVALSHA_RO {ONE} 1 k", f"c 1 SCRIPT EXISTS {ONE} x", "b 1 SCRIPT FLUSH ASYNC", f"a 1 SCRIPT EXISTS {ONE}",
@@ -23,7 +24,7 @@ SCENES = [
      "a 1 EVAL x -1", "a 1 EVAL x 2 k", "a 1 EVAL x x", "a 1 EVALSHA short 0"],
     ["a 1 MULTI", "a 1 SET k 1", """a 1 EVAL "return redis.call('incr', KEYS[1])" 1 k""",
      """a 1 EVAL "redis.call('incr', 'k') return redis.call('lpop', 'k')" 0""", f"a 1 EVALSHA {'0' * 40} 0",
-     """a 1 EVAL "return redis.call('blpop', 'none', 0)" 0""", "a 1 GET k", "a 1 EXEC", "b 1 GET k"],
+     BLOCKS, "a 1 GET k", "a 1 EXEC", "b 1 GET k"],
     ["a 1 WATCH k", """b 1 EVAL "return redis.call('set', 'k', 1)" 0""", "a 1 MULTI", "a 1 GET k", "a 1 EXEC"],
     ["a 0 BLPOP q 0", """b 1 EVAL "redis.call('rpush', 'q', 1, 2) return redis.call('lpop', 'q')" 0""", "a 1"],
     ["a 1 MSET a 1 b 2", """b 1 EVAL "redis.call('set', 'c', 3) redis.call('del', 'a') local k = redis.call('keys', '*')
@@ -45,7 +46,8 @@ def start(workspace, nodes=3, **settings):
 
 
 def scenes(workspace):
-    compare(start(workspace).ports(), SCENES)
+    left_out = [BLOCKS] if is_after_7_0() else []  # Later versions let a script call BLPOP.
+    compare(start(workspace).ports(), [[step for step in scene if step not in left_out] for scene in SCENES])
 
 
 def functions_last(workspace):

@@ -2,6 +2,7 @@
 import re
 
 from harness.cluster import expect
+from harness.redis_server import is_after_7_0
 from harness.typed_resp import Client, Error, Map, Set, shape
 
 UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL"}
@@ -42,6 +43,15 @@ def comparable(name, reply):
     return type(reply).__name__, sorted(items) if name in UNORDERED else items
 
 
+def printed_as(form, reply):
+    """Later versions print scores and coordinates with the fewest digits, where Redis 7.0 has 17 digits or 17 decimals."""
+    if isinstance(reply, list) and not isinstance(reply, Map):
+        return type(reply)(printed_as(form, item) for item in reply)
+    if isinstance(reply, bytes) and re.fullmatch(rb"-?[\d.]+(e[-+]\d+)?", reply):
+        return type(reply)(form % float(reply))
+    return reply
+
+
 def waits_long(argv):
     """A blocking command whose timeout the grammar has spoilt runs inside MULTI."""
     if "BLOCK" in argv:
@@ -59,6 +69,11 @@ def has_later_option(argv):
     return argv[0] in ("ZRANK", "ZREVRANK") and len(argv) > 3
 
 
+def counts_from_the_end(argv):
+    """For a negative offset Redis 7.0 returns nothing. In a large sorted set, Redis 8.0 counts it from the end."""
+    return is_after_7_0() and argv[0].startswith("Z") and any(word == "LIMIT" and offset.startswith("-") for word, offset in zip(argv, argv[1:]))
+
+
 def ask(client, commands):
     client.send([[word if isinstance(word, bytes) else word.encode("latin1") for word in argv] for argv in commands])
     return [client.read() for _ in commands]
@@ -74,6 +89,7 @@ def whole_scan(client, argv, step):
 
 class Comparison:
     unequal_fields = LATER_FIELDS
+    follows_7_0 = True  # The other server is redis-server, of which only the behaviour of 7.0 counts.
 
     def __init__(self, our_port, their_port, proto):
         self.ours, self.theirs = Client("127.0.0.1", our_port), Client("127.0.0.1", their_port)
@@ -96,6 +112,11 @@ class Comparison:
         for argv, a, b in zip(sent, ours, theirs, strict=True):
             if argv[0] == "XINFO":
                 a, b = without(self.unequal_fields, a), without(self.unequal_fields, b)
+            if self.follows_7_0 and is_after_7_0():
+                if argv[0].startswith(("Z", "BZ", "GEO")):
+                    a, b = (printed_as(b"%.17f" if argv[0].startswith("GEO") else b"%.17g", reply) for reply in (a, b))
+                if argv[0] == "OBJECT" and (a, b) == (b"hashtable", b"listpack"):  # Later versions keep small sets in a listpack.
+                    continue
             self.check(comparable(argv[0], a) == comparable(argv[0], b), argv, a, b)
 
     def run_alone(self, argv):
@@ -129,7 +150,7 @@ class Comparison:
         rng = grammar.rng
         for _ in range(batches):
             commands = [grammar.next() for _ in range(rng.randrange(1, 20))]
-            commands = [argv for argv in commands if not overflows_in_redis(argv) and not has_later_option(argv)]
+            commands = [argv for argv in commands if not overflows_in_redis(argv) and not has_later_option(argv) and not counts_from_the_end(argv)]
             self.run([argv for argv in commands if argv[0] not in ALONE], atomic=rng.random() < 0.2 or any(map(waits_long, commands)))
             for argv in commands:
                 if argv[0] in ALONE:

@@ -1,10 +1,24 @@
 """Starts Redis or Valkey on a free port of loopback."""
 import contextlib
+import functools
+import re
 import subprocess
 import tempfile
 
-from harness.cluster import Failure, free_base, wait_for
+from harness.cluster import Failure, expect, free_base, wait_for
 from harness.resp import Client
+
+# Redis 7.0 refuses these in a script. Later versions run them without waiting.
+IN_SCRIPTS_AFTER_7_0 = ("BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN", "WAIT", "WAITAOF")
+
+
+@functools.cache
+def is_after_7_0(program="redis-server"):
+    """Cairn follows Redis 7.0. A comparison with a later server leaves out the cases in which Redis has changed since."""
+    text = subprocess.run([program, "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout
+    found = re.search(r"\bv=(\d+)\.(\d+)\.", text)
+    expect(found, "%s tells no version: %r" % (program, text))
+    return (int(found[1]), int(found[2])) > (7, 0)
 
 
 class NotStarted(Failure):

@@ -31,7 +31,9 @@ equal(ts.decrby(attic, 0.5, timestamp=60), 60)
 equal(ts.get(attic), (60, 3.0))
 equal(ts.alter(attic, retention_msecs=10**8), True)
 info = ts.info(attic)
-equal((info.total_samples, info.retention_msecs, info.first_time_stamp, info.lastTimeStamp, info.duplicate_policy, info.labels),
+# Newer releases of redis-py have renamed these two fields.
+first, last = (info.first_timestamp, info.last_timestamp) if hasattr(info, "last_timestamp") else (info.first_time_stamp, info.lastTimeStamp)
+equal((info.total_samples, info.retention_msecs, first, last, info.duplicate_policy, info.labels),
       (6, 10**8, 10, 60, "last", {"test": f"py-{mode}", "floor": "0"}))
 
 hourly = "{%s}:avg" % attic
