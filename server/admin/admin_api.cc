@@ -5,6 +5,7 @@
 #include "server/admin/node_names.h"
 #include "server/admin/openapi.h"
 #include "server/node/node_admin.h"
+#include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {
@@ -120,16 +121,17 @@ void AdminApi::handle(AdminRequest request, AdminDone done) const {
 // open route needs no login here either; a login only adds the names of the nodes to its answer.
 void AdminApi::forward(AdminRequest request, AdminDestination destination, AdminDone done) const {
   const Route* route = router_->route_of(request);
+  const Instant arrived = RealClock().now();
   const bool names_login = request.header("authorization") != nullptr;
   if (router_->open(request.target) && logins_.needs_login() && !names_login)
-    return forwarder_->forward({std::move(request), route, std::move(destination)}, std::move(done));
+    return forwarder_->forward({std::move(request), route, std::move(destination), arrived}, std::move(done));
   const auto kept = std::make_shared<AdminRequest>(std::move(request));
   logins_.admit(kept, route, Access::kViewer,
-                [this, kept, route, destination = std::move(destination),
+                [this, kept, route, arrived, destination = std::move(destination),
                  done = std::move(done)](const std::expected<Caller, Problem>& caller) {
                   if (!caller && !router_->open(kept->target)) return done(caller.error().reply());
                   kept->caller = caller.value_or(Caller{});
-                  forwarder_->forward({std::move(*kept), route, destination}, done);
+                  forwarder_->forward({std::move(*kept), route, destination, arrived}, done);
                 });
 }
 

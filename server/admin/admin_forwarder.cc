@@ -9,6 +9,7 @@
 #include "server/admin/node_names.h"
 #include "server/net/peer_transport.h"
 #include "server/node/node_admin.h"
+#include "server/runtime/event_loop.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -22,6 +23,7 @@ constexpr std::string_view kAskDirectly = "Ask that node at its own admin addres
 bool has_secret_in_body(const Route* route, const AdminRequest& request) {
   if (route == nullptr || route->method == "GET") return false;
   if (route->id == "createToken" || route->id == "beginSession" || route->id == "importUsers") return true;
+  if (route->id == "runCommands") return true;  // AUTH, ACL SETUSER and CONFIG SET may be among them.
   const json body = route->body_type == kJson ? json::parse(request.body, nullptr, false) : json();
   if (!body.is_object()) return false;
   for (const auto& member : body.items()) {
@@ -30,6 +32,9 @@ bool has_secret_in_body(const Route* route, const AdminRequest& request) {
   }
   return false;
 }
+
+// The request has run nowhere. `field` tells that apart from the 503 of a node that did not answer in time.
+AdminReply not_sent(std::string why) { return Problem{.status = 503, .detail = std::move(why), .field = "on"}.reply(); }
 
 AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool to_stranger) {
   if (answer) {
@@ -50,13 +55,13 @@ AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool
                    .hint = "The request may have been carried out."}
         .reply();
   }
-  return Problem{.status = 503, .detail = fmt::format("node {} does not answer{}", node.value, cause)}.reply();
+  return not_sent(fmt::format("node {} does not answer{}", node.value, cause));
 }
 
-// A client that has used the parameter `on` must reach the same node when it follows a link of the reply.
+// A client that has used the parameter `on` must reach the same node when it asks for the next page.
 void aim_links_at(NodeId node, AdminReply& reply) {
   for (auto& [name, value] : reply.headers) {
-    if (name != "Link" && name != "Location") continue;
+    if (name != "Link") continue;
     const size_t end = std::min(value.find('>'), value.size());
     value.insert(end, fmt::format("{}on={}", value.find('?') < end ? '&' : '?', node.value));
   }
@@ -80,9 +85,7 @@ AdminReply reply_of_all(const std::vector<NodeAnswer>& answers) {
   return json_reply(list);
 }
 
-AdminReply node_is_down(NodeId node) {
-  return Problem{.status = 503, .detail = fmt::format("node {} does not answer", node.value)}.reply();
-}
+AdminReply node_is_down(NodeId node) { return not_sent(fmt::format("node {} does not answer", node.value)); }
 
 AdminReply answer_too_large() {
   return Problem{.status = 502,
@@ -101,6 +104,15 @@ AdminForwarder::AdminForwarder(const AdminSources& sources, const AdminLogins& l
 }
 
 void AdminForwarder::forward(Errand errand, AdminDone done) {
+  if (errand.is_stranger()) {
+    if (*strangers_ >= kStrangersMax)
+      return done(not_sent("this node is forwarding too many requests without a login"));
+    ++*strangers_;
+    done = [strangers = strangers_, reply_to = std::move(done)](AdminReply reply) {
+      --*strangers;
+      reply_to(std::move(reply));
+    };
+  }
   sources_.range_executor->post(
       [this, errand = std::make_shared<const Errand>(std::move(errand)), done = std::move(done)] {
         errand->destination.is_all() ? ask_all(errand, done) : ask_one(errand, done);
@@ -108,14 +120,7 @@ void AdminForwarder::forward(Errand errand, AdminDone done) {
 }
 
 void AdminForwarder::forward_to(NodeId node, AdminRequest request, AdminDone done) {
-  const auto errand =
-      std::make_shared<const Errand>(std::move(request), nullptr, AdminDestination{std::to_string(node.value)});
-  sources_.range_executor->post([this, node, errand, done = std::move(done)] {
-    const auto is_down = [&](const PeerView& peer) { return peer.record.id == node && !peer.reachable; };
-    if (node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
-      return done(node_is_down(node));
-    ask_one(errand, done);
-  });
+  forward({std::move(request), nullptr, {std::to_string(node.value)}, RealClock().now()}, std::move(done));
 }
 
 void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done) {
@@ -125,6 +130,9 @@ void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done)
     if (errand->is_stranger()) node.error().detail = "no single node has that number or name";
     return done(node.error().reply());
   }
+  const auto is_down = [&](const PeerView& peer) { return peer.record.id == *node && !peer.reachable; };
+  if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
+    return done(node_is_down(*node));
   ask(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
     if (errand->destination.in_query) aim_links_at(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
@@ -171,13 +179,16 @@ bool AdminForwarder::would_expose_secret(const NodeRecord& node, const Errand& e
 }
 
 void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
+  // The HTTP server may have given up on the request, and its caller may have repeated it.
+  const Duration limit = handle_limit_of(errand->request), spent = RealClock().now() - errand->arrived;
+  if (spent + 2 * kAnswerMargin >= limit)
+    return done(not_sent("this node was too busy to forward the request in time"));
   const Identity& self = sources_.node->identity();
   if (node.id == self.node)
     return sources_.admin_executor->post([this, errand, done] { serve_(errand->request, done); });
-  const Duration limit = handle_limit_of(errand->request);
   const size_t waits = limit > kHandleLimit ? 1 : 0;
   if (sources_.data_net == nullptr || sent_.size() >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
-    return done(Problem{.status = 503, .detail = "this node is forwarding too many requests"}.reply());
+    return done(not_sent("this node is forwarding too many requests"));
   if (would_expose_secret(node, *errand)) {
     return done(Problem{
         .status = 501,
@@ -191,7 +202,7 @@ void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, co
   const uint64_t call = ++last_call_;
   sent_.emplace(call, done);
   sent_waits_ += waits;
-  sources_.data_net->call_admin(node.id, node.addresses.peer, forwarded.encode(), limit - kAnswerMargin,
+  sources_.data_net->call_admin(node.id, node.addresses.peer, forwarded.encode(), limit - spent - kAnswerMargin,
                                 [this, id = node.id, call, waits, errand](const Result<std::string>& answer) {
                                   sent_waits_ -= waits;
                                   sent_.extract(call).mapped()(reply_after_call(id, answer, errand->is_stranger()));

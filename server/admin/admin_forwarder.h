@@ -1,6 +1,7 @@
 // Sends requests of the admin API to other nodes over the peer port, and takes those that other nodes send.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 
@@ -23,6 +24,8 @@ class AdminForwarder {
   static constexpr Duration kAnswerMargin = 300 * kMillisecond;
   // Requests under way. Those that wait for a job must leave connections of the HTTP server to the others.
   static constexpr size_t kSentMax = 512, kSentWaitsMax = 16, kServedMax = 64;
+  // Callers without a login must not hold so many connections that the probes of this node find none.
+  static constexpr size_t kStrangersMax = 8;
   static constexpr size_t kAllAnswersBytesMax = size_t{64} << 20;
 
   // Authenticates a request and runs it on this node. It is called on the admin thread.
@@ -33,10 +36,11 @@ class AdminForwarder {
     AdminRequest request;  // A caller without a role has asked for an open route, and learns no names or addresses.
     const Route* route = nullptr;
     AdminDestination destination;
+    Instant arrived = 0;  // The HTTP server's time limit counts from here.
     bool is_stranger() const { return request.caller.role == Access::kOpen; }
   };
   void forward(Errand errand, AdminDone done);  // `done` is called once, on any thread.
-  // For a handler that needs the answer of another node. It fails at once if that node is known to be down.
+  // For a handler that needs the answer of another node.
   void forward_to(NodeId node, AdminRequest request, AdminDone done);
 
  private:
@@ -55,6 +59,7 @@ class AdminForwarder {
   // process stops with a call under way.
   std::map<uint64_t, AdminDone> sent_;
   size_t sent_waits_ = 0;
+  const std::shared_ptr<std::atomic<size_t>> strangers_ = std::make_shared<std::atomic<size_t>>(0);
   uint64_t last_call_ = 0;
   std::map<uint64_t, Transport::CallDone> served_;  // They hold sockets, which must stay on the range loop.
 };

@@ -135,10 +135,10 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
  private:
   Duration time_left() const { return deadline_ - std::min(deadline_, s_.node->now()); }
   AdminRequest passed_on() const {
-    return request_for_other_node(*call_, fmt::format("wait={}ms", time_left() / kMillisecond));
+    return request_for_other_node(*call_, time_left() == 0 ? "" : fmt::format("wait={}ms", time_left() / kMillisecond));
   }
 
-  // The first node that knows the job gives the answer.
+  // The first node that knows the job gives the answer. If one could not be asked, the job is not reported as unknown.
   void ask_other_nodes() {
     unanswered_ = 1;
     for (const PeerView& peer : s_.node->peers()) {
@@ -153,14 +153,16 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
 
   void take(const AdminReply& reply) {
     --unanswered_;
-    if (done_ && (reply.status == 200 || unanswered_ == 0))
-      std::exchange(done_, nullptr)(reply.status == 200 ? AdminReply{.body = reply.body} : no_job());
+    if (reply.status == 200 || reply.status == 503 || reply.status == 504)
+      answer_ = {.status = reply.status, .type = reply.type, .body = reply.body};
+    if (done_ && (reply.status == 200 || unanswered_ == 0)) std::exchange(done_, nullptr)(answer_);
   }
 
   const AdminSources& s_;
   const CallPointer call_;
   const Instant deadline_;
   AdminDone done_;
+  AdminReply answer_ = no_job();  // Of the other nodes, so far.
   Duration pause_ = kFirstJobPause;
   size_t unanswered_ = 0;
 };

@@ -219,7 +219,9 @@ void create_token(const AdminSources& s, const CallPointer& call, const AdminDon
   const auto owner = token_owner(s, *call, call->body.value("user", ""));
   if (!owner) return done(owner.error().reply());
   const Caller& caller = call->request.caller;
-  if (caller.proof == Caller::Proof::kToken && caller.role != Access::kAdmin) {  // It would outlive its revocation.
+  const bool by_token =
+      caller.proof == Caller::Proof::kToken || (call->request.login && call->request.login->of_session);
+  if (by_token && caller.role != Access::kAdmin) {  // It would outlive the revocation, or the end of the session.
     return done(Problem{.status = 403, .detail = "a token makes no token", .hint = "Log in by password or certificate."}
                     .reply());
   }

@@ -134,10 +134,10 @@ std::string next_page(const HttpAnswer& answer, uint64_t node) {
   return path;
 }
 
-// In both cases the request has run nowhere. A node of an older release does not know the parameter `on`. It would
+// In these cases the request has run nowhere. A node of an older release does not know the parameter `on`. It would
 // ignore the header Cairn-Node and run the request itself, which is why the command line does not use the header.
 bool is_not_forwarded(const HttpAnswer& answer) {
-  if (answer.status != 400) return answer.status == 501;
+  if (answer.status != 400 && answer.status != 503) return answer.status == 501;
   const json problem = json::parse(answer.body, nullptr, false);
   return problem.is_object() && problem.value("field", json()) == "on";
 }
@@ -281,8 +281,9 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   if (node != 0 && is_not_forwarded(answer)) {
     const Result<AdminClient> direct = dialled();
     if (direct) return direct->send(method, path, body, body_type);
-    if (answer.status != 501) return direct.error();
-    return Error{direct.error().code, problem_text(answer.body) + " " + direct.error().message};
+    if (answer.status == 400) return direct.error();
+    return Error{direct.error().code,
+                 problem_text(answer.body) + (answer.status == 503 ? "; " : " ") + direct.error().message};
   }
   if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);
   return answer;

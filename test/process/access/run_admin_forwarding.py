@@ -159,11 +159,23 @@ def reaches_one_or_all(workspace):
         expect(second.process.returncode == 0, "a node that stops while it forwards ends with %d" % second.process.returncode)
     second.start(["env", "CAIRN_ADMIN__TOKEN=" + TOKEN]).wait_ready()
     wait_for(lambda: [n["name"] for n in get("/v1/nodes").json() if n["state"] != "reachable"] == ["cedar"], "the loss of a node")
+    frozen = ask(first.admin, "GET", "/livez?on=cedar", timeout=4)
+    expect((frozen.status, frozen.json()["field"]) == (503, "on"), "a request for a node that is known to be down: %s" % frozen.body)
     statuses = {a["name"]: a["status"] for a in ask(first.admin, "GET", "/v1/version?on=all", None, ROOT_LOGIN, timeout=4).json()}
     expect(statuses == {"ash": 200, "birch": 200, "cedar": 503}, "with a frozen node: %s" % statuses)
     third.kill()
     expect(get("/v1/version?on=cedar").status == 503, "a node that is down")
     expect("does not answer" in cairnd_at(first, "config", "get", "--node", "cedar", code=1, CAIRN_ADMIN__TOKEN=TOKEN), "the command line")
+
+
+def without_the_peer_port(workspace):
+    """The command line repairs a node that refuses its peers, through that node's own admin address."""
+    first, second, _ = Cluster(workspace.path, 3, {**QUIET, "peer.secret": "the-right-secret"}).start().nodes
+    number = str(call(second, {}, "GET", "/v1/cluster").json()["node"])
+    expect(call(second, {}, "PATCH", "/v1/config", {"peer.secret": "a-wrong-secret"}).status == 200, "the wrong secret")
+    expect(call(first, {}, "GET", "/v1/version?on=" + number).status == 503, "forwarding with a wrong secret")
+    cairnd_at(first, "config", "set", "peer.secret=the-right-secret", "--node", number)
+    wait_for(lambda: call(first, {}, "GET", "/v1/version?on=" + number).status == 200, "forwarding after the repair")
 
 
 def sessions(workspace):
@@ -180,6 +192,9 @@ def sessions(workspace):
     expect(call(first, session, "GET", "/v1/whoami?on=birch").json() == {"user": "vera", "role": "viewer", "login": "password"}, "who the session is")
     expect((status(session, target="/v1/users"), status(root, target="/v1/users"), status(session, second)) == (403, 200, 401), "what it may do")
     expect([call(first, session, "POST", "/v1/session" + aim).status for aim in ("", "?on=birch")] == [403, 403], "a session makes a session")
+    set_user(first, "otto", role="operator", password=SECRET)
+    expect([call(first, login, "POST", "/v1/tokens", {"name": "t"}).status for login in (begin(basic("otto")), basic("otto"))] == [403, 201],
+           "a session makes a token that outlives it")
     expect(call(first, {}, "POST", "/v1/session").status == 401, "a session without a login")
     expect(call(first, session, "DELETE", "/v1/session").json() == {"ended": True} and status(session) == 401, "the logout")
     many = [begin(basic("vera")) for _ in range(65)]
@@ -207,7 +222,7 @@ def beside_an_older_release(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (same_permissions, own_token_tls_and_audit, reaches_one_or_all, sessions, beside_an_older_release):
+    for check in (same_permissions, own_token_tls_and_audit, reaches_one_or_all, without_the_peer_port, sessions, beside_an_older_release):
         runner.check("admin_forwarding_" + check.__name__, check)
     runner.finish()
 
