@@ -158,6 +158,15 @@ EvalStatus run_imported(EvalContext& ctx, const ImportStep& step, Argv command) 
   return status == EvalStatus::kDone && failed ? EvalStatus::kRefused : status;
 }
 
+// On a full disk, a deletion may store a short reply under its token. A long reply, or that of a command that has
+// changed nothing, counts as data that a script adds after a deletion. Otherwise tokens could use up the reserve.
+bool has_room_for_token(RowView& rows, size_t reply_bytes, size_t rows_written) {
+  constexpr size_t kShortReplyBytes = 256;
+  if (reply_bytes <= kShortReplyBytes && (rows_written > 0 || rows.across_ranges)) return true;
+  if (rows.across_ranges) rows.cache.took_room = true;
+  return rows.cache.no_room == NoRoom::kNone || rows.cache.may_finish;
+}
+
 EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (argv.size() < 2) return fail(ctx, kMalformed);
   const std::string_view watched = argv[1];
@@ -170,8 +179,14 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (!token) return run_commands(ctx, watched, argv.subspan(2), false);
   if (const Answered answered = recall(ctx, *token)) return *answered;
   const size_t start = ctx.reply.size();
+  const auto before = ctx.rows.written();
   const EvalStatus status = run_commands(ctx, watched, argv.subspan(3), token->bare);
-  return status == EvalStatus::kDone && token->kept ? remember(ctx, *token, start) : status;
+  if (status != EvalStatus::kDone || !token->kept) return status;
+  if (has_room_for_token(ctx.rows, ctx.reply.size() - start, ctx.rows.written().since(before).count))
+    return remember(ctx, *token, start);
+  ctx.reply.rollback(start);
+  ctx.reply.error(error_for(ctx.rows.cache.no_room));
+  return EvalStatus::kRefused;
 }
 
 }  // namespace

@@ -10,7 +10,8 @@ constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
 // A file whose write has failed is deleted, so some free space after a refusal is no sign of a quota.
 constexpr uint64_t kFreeAfterRefusalMax = 64U << 20;
 constexpr uint64_t kProbeBeyondQuota = 64U << 20;
-constexpr uint64_t kReserveSteps = 8;  // Between two powers of two.
+constexpr uint64_t kProbedFreeMax = uint64_t{2} << 30;  // A probe allocates all free space, and the loop waits for it.
+constexpr uint64_t kReserveSteps = 8;                   // Between two powers of two.
 
 int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
 uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>(bytes, 0)); }
@@ -33,7 +34,8 @@ void DiskAccount::note_refused_write() {
 }
 
 std::optional<uint64_t> DiskAccount::reserve_beyond_quota() const {
-  if (!quota_ || !full_) return std::nullopt;
+  const bool budget_binds = quota_ && limits_.budget != 0 && *quota_ >= limits_.budget;
+  if (!quota_ || budget_binds || facts_.free > kProbedFreeMax) return std::nullopt;
   return facts_.reserve + facts_.free + kProbeBeyondQuota;
 }
 

@@ -43,9 +43,9 @@ class DiskAccount {
   // size of the node's files counts as that quota from now on.
   void note_refused_write();
   bool assumes_quota() const { return quota_.has_value(); }
-  // A quota can be raised, and no measurement shows that. While it keeps the disk full, this is a size of the reserve
-  // that does not fit into it: if the file system allows that size, the owner calls forget_quota(). Otherwise it is
-  // nothing.
+  // A quota can be raised, and the free space does not show that. If it is worth trying, this is a size of the reserve
+  // that does not fit into the assumed quota. The owner measures the quota by growing the reserve to that size, and
+  // calls forget_quota() if there is room beyond.
   std::optional<uint64_t> reserve_beyond_quota() const;
   void forget_quota() { quota_.reset(); }
 

@@ -44,8 +44,9 @@ Error errno_error(int code, std::string_view what, const std::string& path) {
   return Error{kind, std::string(what) + " of " + path + ": " + std::generic_category().message(code)};
 }
 
-// The log fills a segment with zeros first, so that no later write to it needs space. On btrfs that holds only for a
-// file with this flag, which it accepts only while the file is empty. Other file systems refuse the flag, or ignore it.
+// The log fills a segment with zeros first, so that a later write to it needs no new blocks. On btrfs that holds only
+// for a file with this flag, which it accepts only while the file is empty. Other file systems refuse the flag, or
+// ignore it.
 void forbid_copy_on_write(int fd) {
   int flags = 0;
   if (::lseek(fd, 0, SEEK_END) != 0 || ::ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0) return;

@@ -20,7 +20,7 @@ constexpr Duration kLogShrinksWithin = 2 * kSecond;
 constexpr uint64_t kSegmentsOfShortLog = 3;
 // What the reserve gives up for a write that has failed stays free so long.
 constexpr Duration kRegrowthPause = 5 * kSecond;
-constexpr Duration kProbeQuotaEvery = 2 * kSecond;
+constexpr Duration kProbeQuotaEvery = 2 * kSecond, kProbeQuotaWithRoomAfter = 13 * kSecond;
 constexpr uint64_t kQuotaProbeStepMin = 1U << 20;
 constexpr uint64_t kFreedForStart = 64U << 20;
 constexpr uint64_t kReserveGrowthMax = 16U << 20;  // At once, for the loop waits for it.
@@ -152,7 +152,8 @@ void DiskKeeper::note_refused_write() {
   probe_at_ = loop_.now() + kProbeQuotaEvery;
   if (knew_quota || !account_.assumes_quota()) return;
   loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
-                                          "assumes a quota of {} MiB; set disk.budget below the real quota",
+                                          "assumes a quota of {} MiB; set disk.budget below the real quota, or "
+                                          "check whether inodes are left",
                                           account_.size() >> 20));
 }
 
@@ -160,7 +161,7 @@ void DiskKeeper::note_refused_write() {
 // compactions from ever freeing room. So the reserve grows for a moment until it is refused, which measures the quota.
 void DiskKeeper::probe_quota(Instant now) {
   const std::optional<uint64_t> trial = account_.reserve_beyond_quota();
-  if (!trial || now < probe_at_) return;
+  if (!trial || now < probe_at_ + (account_.full() ? 0 : kProbeQuotaWithRoomAfter)) return;
   probe_at_ = now + kProbeQuotaEvery;
   const uint64_t before = reserve_.bytes();
   bool fits = true;

@@ -162,9 +162,20 @@ def deletions(workspace):
         expect(not wrong, "%d of %d deletions have failed: %s" % (len(wrong), len(cases), wrong[:8]))
 
 
+def tokens_spare_the_reserve(workspace):
+    """A token stores its reply, so it could add data behind a command that adds none."""
+    with Volume(workspace, "tmpfs", 64 << 20).serving(workspace) as (_, client):
+        keys = fill(client, "key")
+        for number in range(3000):
+            reply = client("CAIRN.ONCE", "t%d" % number, "GETEX", keys[0], "EX", 1000 + number)
+            expect(isinstance(reply, bytes) or reply.startswith("MISCONF"), "call %d: %s" % (number, reply))
+        expect(str(reply).startswith("MISCONF"), "tokens have stored 48 MB on a full disk")
+        expect([client("CAIRN.ONCE", "t", "DEL", key) for key in keys[1:100]] == [1] * 99, "deletions afterwards")
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (without_a_size, budget_without_a_size, deletions, shared_volume, quota):
+    for check in (without_a_size, budget_without_a_size, deletions, tokens_spare_the_reserve, shared_volume, quota):
         runner.check("disk_kinds_" + check.__name__, check)
     runner.finish()
 

@@ -68,7 +68,7 @@ TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
   SECTION("deletions make room within it") {
     measure(30, 20, 3930);
     CHECK(account.room() == 30 * kMiB);
-    CHECK_FALSE(account.reserve_beyond_quota());
+    CHECK(account.reserve_beyond_quota() == 114 * kMiB);
   }
   SECTION("it has been raised") {
     account.forget_quota();
