@@ -13,13 +13,13 @@ option(CAIRN_PORTABLE "Link the libraries into cairnd, so that it starts on othe
 set(missing_libraries)
 set(CAIRN_STATIC_PACKAGES)  # The package and the tarball get the licences of these.
 
-# cairn_find_library(NAME PACKAGE HEADER [NAMES library...] [FOLDERS folder...] [ARCHIVE file])
-# Defines the target cairn::NAME. PACKAGE is its name in Debian, FOLDERS are further places of the header below the include
-# paths, and ARCHIVE replaces the library in a program with the property CAIRN_PORTABLE.
+# cairn_find_library(NAME PACKAGE HEADER [NAMES library...] [ARCHIVE file])
+# Defines the target cairn::NAME. PACKAGE is its name in Debian. ARCHIVE replaces the library in a program with the
+# property CAIRN_PORTABLE.
 function(cairn_find_library name package header)
-  cmake_parse_arguments(ARG "" ARCHIVE "NAMES;FOLDERS" ${ARGN})
+  cmake_parse_arguments(ARG "" ARCHIVE NAMES ${ARGN})
   string(TOUPPER CAIRN_${name} prefix)
-  find_path(${prefix}_INCLUDE_DIR ${header} PATH_SUFFIXES ${ARG_FOLDERS})
+  find_path(${prefix}_INCLUDE_DIR ${header})
   set(library)
   if(ARG_NAMES)
     find_library(${prefix}_LIBRARY NAMES ${ARG_NAMES})
@@ -46,7 +46,7 @@ cairn_find_library(cli11 libcli11-dev CLI/CLI.hpp)
 cairn_find_library(curl libcurl4-openssl-dev curl/curl.h)  # A node loads the library when it first needs S3.
 cairn_find_library(fmt libfmt-dev fmt/format.h NAMES fmt)
 cairn_find_library(json nlohmann-json3-dev nlohmann/json.hpp)
-cairn_find_library(lua liblua5.1-0-dev lua.h FOLDERS lua5.1 lua-5.1 NAMES lua5.1-c++ lua5.1 lua-5.1 lua ARCHIVE liblua5.1-c++.a)
+cairn_find_library(lua liblua5.1-0-dev lua5.1/lua.h NAMES lua5.1-c++ lua5.1 lua-5.1 lua ARCHIVE liblua5.1-c++.a)
 cairn_find_library(lz4 liblz4-dev lz4.h NAMES lz4 ARCHIVE liblz4.a)
 cairn_find_library(protozero libprotozero-dev protozero/pbf_reader.hpp)
 cairn_find_library(re2 libre2-dev re2/re2.h NAMES re2 ARCHIVE libre2.a)
@@ -79,6 +79,8 @@ if(missing_libraries)
     "On other systems, install their counterparts; docs/operating/installing.md also has ways that need no compiler.")
 endif()
 
+# Only the folder with the version counts, because a plain lua.h may be that of any Lua.
+set_property(TARGET cairn::lua PROPERTY INTERFACE_INCLUDE_DIRECTORIES ${CAIRN_LUA_INCLUDE_DIR}/lua5.1)
 target_link_libraries(cairn::spdlog INTERFACE cairn::fmt)
 target_compile_definitions(cairn::spdlog INTERFACE SPDLOG_FMT_EXTERNAL)
 if(CAIRN_PORTABLE)  # Debian has no archive of fmt, so cairnd compiles that library itself (server/portable).
@@ -93,7 +95,8 @@ if(NOT lua_throws)
   set(c_lua ${CAIRN_LUA_LIBRARY})
   unset(CAIRN_LUA_LIBRARY CACHE)
   message(FATAL_ERROR "${c_lua} was compiled as C, so an error in a script would abort the node. Cairn needs Lua 5.1 "
-    "compiled as C++, such as liblua5.1-c++ in Debian's liblua5.1-0-dev. -DCAIRN_LUA_LIBRARY=FILE names another library.")
+    "compiled as C++, such as liblua5.1-c++ in Debian's liblua5.1-0-dev. -DCAIRN_LUA_LIBRARY=FILE with "
+    "-DCAIRN_PORTABLE=OFF names another library.")
 endif()
 
 # These two are optional.

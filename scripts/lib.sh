@@ -60,14 +60,16 @@ can_install() {
 }
 
 is_installed() { [[ $(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null) == installed ]]; }
-is_offered() { [[ $(LC_ALL=C apt-cache policy "$1" 2>/dev/null) =~ Candidate:\ [0-9] ]]; }
+is_offered() { [[ $(LC_ALL=C apt-cache madison "$1" 2>/dev/null) == *' Packages'* ]]; }
 
-# missing_packages PACKAGE...: prints those that are not installed. Of A|B it takes the first one that apt offers.
+# missing_packages PACKAGE...: prints those that are not installed. Of A|B it takes the first one that apt offers. If apt
+# has no lists yet it takes B, except for Boost on Debian 12.
 missing_packages() {
   local wanted names name chosen
   for wanted in "$@"; do
     IFS='|' read -ra names <<<"$wanted"
     chosen=${names[-1]}
+    if [[ $wanted == libboost* ]] && grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then chosen=${names[0]}; fi
     for name in "${names[@]::${#names[@]}-1}"; do
       if is_installed "$name" || is_offered "$name"; then
         chosen=$name
@@ -102,6 +104,7 @@ install_with_apt() {
   log=$(mktemp /tmp/cairn-packages.XXXXXX)
   # One source that cannot be reached is no reason to give up, since the others may have all that is needed.
   as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q </dev/null >"$log" 2>&1 || tail -n 5 "$log" >&2
+  is_offered bash || die "apt has no list of packages; the output of apt-get update is in $log"
   for package in $(missing_packages "$@"); do
     if is_offered "$package"; then missing+=("$package"); else say "apt does not offer $package; trying without it"; fi
   done
