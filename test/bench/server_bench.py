@@ -8,6 +8,7 @@ SECTION is one of
     load          10,000 idle and 1,000 active connections beside 100 active ones: memory, p99
     slow-reader   others' p99 and the memory beside a client that asks for 1 GiB and reads nothing
     before        SET, GET and HSET, 50 clients, pipeline 1 and 16, beside an older cairnd (--before BINARY), in pairs of runs
+    cpu           CPU time of SET, GET and a compaction, divided by that of another cairnd (--before BINARY)
     forwarded, any-keys, indexes, tls, users
                   run these sections of scripts/bench, which keeps their rounds as JSON in build/bench and writes no CSV
     all
@@ -26,6 +27,7 @@ import sys
 import time
 
 import connection_sections
+from cpu_section import cpu_ratios
 from harness.cluster import ROOT, Demo, Workspace, wait_for
 from suite.servers import Servers
 
@@ -105,6 +107,13 @@ class Bench(Servers):
             self.at_least("%s pipeline %d / before, median of %d pairs" % (test.upper(), pipeline, len(found)),
                           statistics.median(found), 0.97)
 
+    def cpu(self):
+        if not self.a.before:
+            raise RuntimeError("give the other cairnd with --before BINARY")
+        for name, found in cpu_ratios(self.a.before, self.a.rounds).items():
+            print("  %s: %s" % (name, " ".join("%.3f" % r for r in sorted(found))), flush=True)
+            self.at_most("CPU time of %s / before, median of %d pairs" % (name, len(found)), statistics.median(found), 1.03)
+
     def idle(self):
         ready, rss, cpu = [], [], []
         for number in range(self.a.rounds):
@@ -139,9 +148,9 @@ class Bench(Servers):
         try:
             if name in connection_sections.SECTIONS:
                 return connection_sections.SECTIONS[name](self)
-            if name not in ("idle", "before"):
+            if name not in ("idle", "before", "cpu"):
                 return self.of_suite(name)
-            {"idle": self.idle, "before": self.before}[name]()
+            {"idle": self.idle, "before": self.before, "cpu": self.cpu}[name]()
         finally:
             self.end_servers()
 
@@ -152,7 +161,7 @@ class Bench(Servers):
 
 
 SECTIONS = ("idle", *connection_sections.SECTIONS, "any-keys", "indexes", "tls", "users")
-WITH_OPTIONS = ("before", "forwarded")  # not part of "all"
+WITH_OPTIONS = ("before", "cpu", "forwarded")  # not part of "all"
 
 
 def main():
@@ -163,7 +172,7 @@ def main():
                         help="aim for the length of one call of a load program; redis-benchmark --cluster counts in quarters of a second")
     parser.add_argument("--csv", default="")
     parser.add_argument("--spin", default="", help="runtime.spin of Cairn's nodes")
-    parser.add_argument("--before", default="", metavar="BINARY", help="an older cairnd, for the sections before and forwarded")
+    parser.add_argument("--before", default="", metavar="BINARY", help="an older cairnd, for the sections before, cpu and forwarded")
     parser.add_argument("--nodes", type=int, default=1, help="before: nodes of each cluster")
     parser.add_argument("--rate", type=float, default=10000, help="load, slow-reader: operations a second of all clients together")
     parser.add_argument("--limit", type=float, default=600, help="seconds for everything")
