@@ -247,6 +247,10 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
     if (second) flags.emplace_back(key.name.substr(0, key.name.size() - 7), "first");
     if (key.name == "client.cluster_advertise") flags.emplace_back("client.cluster_listen", "127.0.0.1:10");
     if (key.name == "client.tls_advertise") flags.emplace_back("client.tls_listen", "127.0.0.1:10");
+    for (const auto& [port, address] : {std::pair("client.internal_listen", "127.0.0.1:10"),
+                                        std::pair("client.internal_cluster_listen", "127.0.0.1:11")}) {
+      if (key.name.starts_with("client.internal_") && key.name != port) flags.emplace_back(port, address);
+    }
     const auto config = load({"", flags, {{name, value}}});
     REQUIRE(config);
     CHECK(config->origins.at(std::string(key.name)) ==
