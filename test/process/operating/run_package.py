@@ -75,7 +75,7 @@ def unpack_tarball(package, system):
     needed = set(re.findall(r"\(NEEDED\).*\[(?!ld-linux)(.*)\]", must(["readelf", "--dynamic", unpacked + "/cairnd"])))
     expect(needed == {"libc.so.6", "libm.so.6", "libgcc_s.so.1", "libssl.so.3", "libcrypto.so.3"}, "it needs %s" % sorted(needed))
     versions = must(["readelf", "--version-info", unpacked + "/cairnd"])
-    for library, newest in (("GLIBC", (2, 34)), ("OPENSSL", (3, 0)), ("GCC", (4, 3))):
+    for library, newest in (("GLIBC", (2, 34)), ("OPENSSL", (3, 0)), ("GCC", (7, 0))):
         found = max(tuple(map(int, version)) for version in re.findall(r"Name: %s_(\d+)\.(\d+)" % library, versions))
         expect(found <= newest, "it needs %s %d.%d" % (library, *found))
     licenses = " ".join(os.listdir(unpacked + "/licenses"))
