@@ -119,7 +119,7 @@ class WithoutModuleKeys:
 
 def lead(cluster, node):
     def leads_all():
-        others = [one for one in cluster.ranges(node) if one not in cluster.ranges_led_by(node)]
+        others = [one for one in cluster.ranges(node) if (one["leader"] or {}).get("client_addr") != "127.0.0.1:%d" % node.client]
         for one in others:
             post(cluster, "/v1/ranges/%d/transfer?to=%d" % (one["id"], id_of(node)))
         return not others
@@ -128,7 +128,7 @@ def lead(cluster, node):
 
 def arm64_in_a_cluster(workspace):
     """The same commands go to a single node of this machine. Each leader must answer as that node does."""
-    settings = {"cluster.ranges": 1, "cluster.follow_clients": False, "storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 4 << 20}
+    settings = {"cluster.ranges": 1, "cluster.follow_clients": False, "storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 32 << 20}
     cluster = Cluster(workspace.path, settings=settings)
     first, second, arm = cluster.nodes
     start_on_arm(arm)
@@ -164,9 +164,9 @@ def arm64_in_a_cluster(workspace):
         lead(cluster, sender)
         receiver.kill()
         write_every_type(sender)
-        write(sender, [("SET", "filler", random.Random(i).randbytes(200_000)) for i in range(100)])  # The log is shortened.
+        write(sender, [("SET", "filler%d" % i, random.Random(i).randbytes(200_000)) for i in range(400)])  # The log is shortened.
         start_on_arm(receiver) if receiver is arm else receiver.start()
-        wait_for(lambda: metrics(receiver.admin)['cairn_consensus_snapshots_total{direction="in",result="ok"}'] >= 1, "a snapshot", 120, 0.2)
+        wait_for(lambda: metrics(receiver.admin)['cairn_consensus_snapshots_total{direction="in",result="ok"}'] >= 1, "a snapshot", 60, 0.2)
         expect(metrics(sender.admin)['cairn_consensus_snapshots_total{direction="out",result="ok"}'] >= 1, "the sender of the snapshot")
         cluster.wait_ready(90)
     for node in cluster.nodes:
