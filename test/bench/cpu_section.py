@@ -6,7 +6,7 @@ import statistics
 import subprocess
 from collections.abc import Callable
 
-from harness.cluster import BINARY, Node, Workspace, cpu_seconds, free_base, http_request
+from harness.cluster import BINARY, Node, Workspace, cpu_seconds, free_base
 from harness.operations import compact_all
 
 TURNS, REQUESTS_OF_TURN = 8, 40_000
@@ -18,13 +18,12 @@ def run_load(node: Node, test: str) -> None:
     subprocess.run(list(map(str, words)), stdout=subprocess.DEVNULL, check=True, timeout=120)
 
 
-def write_tables(node: Node) -> None:
-    """Half of each value compresses."""
+def fill_memtables(node: Node) -> None:
+    """Half of each value compresses. A flush here would start a compaction before its time is measured."""
     chance = random.Random(1)
     with node.client_connection(120) as client:
         for first in range(0, VALUES, 500):
             client.pipeline([("SET", "big:%d" % n, chance.randbytes(VALUE_BYTES // 2) * 2) for n in range(first, first + 500)])
-    http_request(node.admin, "POST", "/v1/storage/flush", 60)
 
 
 def measure_pair(binaries: list[str]) -> dict[str, list[float]]:
@@ -42,9 +41,9 @@ def measure_pair(binaries: list[str]) -> dict[str, list[float]]:
         for _ in range(TURNS):
             take_turns("SET", lambda node: run_load(node, "set"))
             take_turns("GET", lambda node: run_load(node, "get"))
-        for _ in range(3):
+        for _ in range(5):
             for node in nodes:
-                write_tables(node)
+                fill_memtables(node)
             take_turns("compaction", compact_all)
     finally:
         for node in nodes:
@@ -58,6 +57,7 @@ def cpu_ratios(other: str, rounds: int) -> dict[str, list[float]]:
     ratios = collections.defaultdict(list)
     for _ in range(rounds):
         first, second = measure_pair([BINARY, os.path.abspath(other)]), measure_pair([os.path.abspath(other), BINARY])
+        print("  CPU seconds: " + ", ".join("%s %.2f" % (name, seconds[0]) for name, seconds in first.items()), flush=True)
         for name in first:
             ratios[name].append(statistics.geometric_mean([first[name][0] / first[name][1], second[name][1] / second[name][0]]))
     return ratios
