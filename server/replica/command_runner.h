@@ -132,6 +132,7 @@ class CommandRunner {
   // The commands that wait for the tablet to count its keys, by their order of arrival.
   std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;
+  uint64_t overdrawn_token_bytes_ = 0;  // Of tokens that were stored since the round of deletions was used up.
   bool running_ready_ = false;
   bool later_ = false;  // The ready commands go on in a later iteration of the event loop.
 };

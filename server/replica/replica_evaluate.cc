@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/call/convergent_row_steps.h"
+#include "server/call/transaction_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
@@ -11,11 +12,13 @@
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
+#include "server/commands/once.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/leadership.h"
 #include "server/replica/undeclared_reads.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
+#include "sharding/token_keys.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -27,10 +30,36 @@ bool counts_as_use(const Evaluation& result) {
   return result.outcome == Evaluation::Outcome::kReplied &&
          (result.effect_bytes > 0 || result.lookups.hits > 0 || result.lookups.misses == 0);
 }
+
+// No compaction frees a token before it expires. Without a limit for each range, tokens would use up the reserve of a
+// full disk, and the node could no longer delete anything.
+constexpr uint64_t kOverdrawnTokenBytesMax = 64U << 10, kTokenRowOverhead = 128;
+
+// Estimates the size of the tokens that the call stores. Returns 0 unless the round of deletions is used up.
+uint64_t overdrawn_token_bytes(const ReplicaState& replica, const CommandCall& call) {
+  const bool is_exec = (call.spec->flags & kCarriesTransaction) != 0;
+  if (!is_exec && call.spec != &kShareDeletingStep) return 0;
+  if (replica.admission.deletion_room() != DeletionRoom::kSpent) return 0;
+  if (is_exec) {
+    const std::optional<Token> token = token_of_exec(call.argv);
+    return token && token->kept ? token->key.size() + token->name.size() + kTokenRowOverhead : 0;
+  }
+  if (call.argv.size() < TransactionStep::kWords) return 0;
+  const auto share = PrepareRequest::decode(TransactionStep::of(call.argv).body);
+  if (!share) return 0;
+  uint64_t bytes = 0;
+  storage::BatchReader reader(share->effects);
+  for (storage::Op op{}; reader.next(op);) {
+    if (sharding::is_token_row(op.key)) bytes += op.key.size() + kTokenRowOverhead;
+  }
+  return bytes;
+}
 }  // namespace
 
 void CommandRunner::begin_turn() {
   batches_.begin_turn();
+  if (overdrawn_token_bytes_ != 0 && replica_.admission.deletion_room() == DeletionRoom::kLeft)
+    overdrawn_token_bytes_ = 0;
   evaluator_.set_retention(replica_.retention);
   if (replica_.shape.whole || !begun_ || evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
   if (!std::exchange(begun_, true)) {
@@ -219,6 +248,10 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
 }
 
 bool CommandRunner::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+  if (overdrawn_token_bytes_ >= kOverdrawnTokenBytesMax && overdrawn_token_bytes(replica_, call) != 0) {
+    reply.error(error_for(NoRoom::kOwnDisk));
+    return true;
+  }
   if (is_attempt(*call.spec)) return leadership_.blocking().evaluate(*this, call, reply, waiting);
   if (is_transaction_step(*call.spec)) return participant_.evaluate(call, reply, waiting);
   const size_t reply_start = reply.size();
@@ -245,8 +278,10 @@ Evaluation CommandRunner::run_evaluator(const CommandCall& call, RespWriter& rep
     count_if_crossing(call, evaluator_.has_crossed_slots(), {result.effect_bytes, 0});
   const std::string_view batch = evaluator_.pending().batch.bytes();
   if (evaluator_.take_index_work()) replica_.host.maintain_indexes(replica_.range, false);
-  if (result.effect_bytes > 0)
+  if (result.effect_bytes > 0) {
+    overdrawn_token_bytes_ += overdrawn_token_bytes(replica_, call);
     note_effects(call, batch.substr(batch.size() - result.effect_bytes), evaluator_.take_notices());
+  }
   if (waiting != nullptr && !waiting->state.chunked.empty()) staged_rows_.keep_used_chunks(*waiting);
   return result;
 }

@@ -173,9 +173,31 @@ def tokens_spare_the_reserve(workspace):
         expect([client("CAIRN.ONCE", "t", "DEL", key) for key in keys[1:100]] == [1] * 99, "deletions afterwards")
 
 
+def flood_with_tokens(workspace, draw_command):
+    """Tokens with short replies are refused before they have used up the space that deletions need."""
+    with Volume(workspace, "tmpfs", 64 << 20).serving(workspace) as (_, client):
+        client("SET", "lock", 1)
+        keys, chance, replies = fill(client, "key"), random.Random(2), set()
+        while replies <= {0, 1}:
+            fill(client, "more%d" % chance.getrandbits(32))
+            replies = set(client.pipeline([("CAIRN.ONCE", chance.randbytes(128), *draw_command(chance)) for _ in range(200)]))
+        expect(all(reply.startswith("MISCONF") for reply in replies - {0, 1}), "replies: %s" % replies)
+        expect(set(client.pipeline([("DEL", key) for key in keys[::2]])) == {1}, "deletions afterwards")
+        wait_for_writes(client)
+
+
+def short_tokens_in_one_range(workspace):
+    flood_with_tokens(workspace, lambda chance: ("EXPIRE", "lock", chance.randrange(1000, 10**6)))
+
+
+def short_tokens_across_ranges(workspace):
+    flood_with_tokens(workspace, lambda chance: ("DEL", b"{a}" + chance.randbytes(500), "{b}"))
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (without_a_size, budget_without_a_size, deletions, tokens_spare_the_reserve, shared_volume, quota):
+    for check in (without_a_size, budget_without_a_size, deletions, tokens_spare_the_reserve, short_tokens_in_one_range,
+                  short_tokens_across_ranges, shared_volume, quota):
         runner.check("disk_kinds_" + check.__name__, check)
     runner.finish()
 
