@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "server/call/command_sink.h"
 #include "server/commands/databases.h"
+#include "server/commands/eviction.h"
 #include "server/replica/evaluation/detached_command.h"
 #include "server/replica/leadership.h"
 #include "server/resp/messages.h"
@@ -256,6 +257,11 @@ NoRoom no_room(const ReplicaState& replica) {
   return replica.copies_full ? NoRoom::kOtherDisks : NoRoom::kNone;
 }
 
+bool needs_room(const CommandCall& call) {
+  return (call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom &&
+         (is_internal(call.spec->name) || takes_room(*call.spec, call.argv));
+}
+
 // A script is judged call by call, so that one which reads or deletes still runs.
 void CommandRunner::tell_of_room() {
   CacheState& state = replica_.retention.cache;
@@ -270,10 +276,12 @@ void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
 
 bool CommandRunner::must_hold(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
-  if (!replica_.admission.admits_writes(replica_.self)) return true;
+  // On a full disk, a script may be the deletion that frees room. So it waits no more than other deletions do.
+  const auto may_wait = [&] { return can_store() || needs_room(call); };
+  if (!replica_.admission.admits_writes(replica_.self)) return may_wait();
   size_t bytes = 0;
   for (const std::string_view argument : call.argv) bytes += argument.size();
-  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large();
+  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large() && may_wait();
 }
 
 void CommandRunner::resume_held() {
@@ -283,8 +291,11 @@ void CommandRunner::resume_held() {
       queues_.rotate_held(left);
       break;
     }
-    if (WaitingCommand* waiting = queues_.release(WaitsFor::kMemory))
-      can_store() ? start_again(*waiting) : refuse_for_room(*waiting);
+    WaitingCommand* waiting = queues_.release(WaitsFor::kMemory);
+    if (waiting == nullptr) continue;
+    std::vector<std::string_view> argv;
+    const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
+    refused ? refuse_for_room(*waiting) : start_again(*waiting);
   }
   if (staged_rows_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }

@@ -12,6 +12,7 @@
 namespace cairn::server {
 
 NoRoom no_room(const ReplicaState& replica);  // Why a range that is led here stores no more data.
+bool needs_room(const CommandCall& call);     // Whether such a range refuses the call without evaluating it.
 
 // Invariant: a command whose effects are in the log is never evaluated again here, and only the ReplyGate answers it.
 // Every reply and every proposal may end the runner. Its queues are empty then and leads() is false, so its functions

@@ -7,7 +7,6 @@
 #include "server/call/transaction_steps.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
-#include "server/commands/eviction.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
 #include "server/commands/leaving.h"
@@ -194,8 +193,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
     replica_.load.origins().count(call.target, is_attempt(*call.spec));
   }
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
-  if ((call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom && !can_store() &&
-      (is_internal(call.spec->name) || takes_room(*call.spec, call.argv))) {
+  if ((call.spec->flags & kDenyOom) != 0 && !can_store() && needs_room(call)) {
     reply.error(error_for(no_room(replica_)));
     return true;
   }

@@ -2,6 +2,7 @@
 """Disks as other people have them: nearly filled by other data, with a quota, and without a size. Every form of a deletion
 passes on a full one. The disks are mounted in namespaces of their own (needs root).
 """
+import concurrent.futures
 import contextlib
 import itertools
 import os
@@ -9,7 +10,7 @@ import random
 import shutil
 import subprocess
 
-from harness.cluster import Node, Skipped, expect, free_base, info, need_root, wait_for
+from harness.cluster import BINARY, Node, Skipped, expect, free_base, info, need_root, wait_for
 from harness.machine import must
 from harness.resp import Error
 from harness.runner import Runner
@@ -194,10 +195,28 @@ def short_tokens_across_ranges(workspace):
     flood_with_tokens(workspace, lambda chance: ("DEL", b"{a}" + chance.randbytes(500), "{b}"))
 
 
+def deletions_behind_a_feed(workspace):
+    """Deletions that wait for a feed are not refused when the disk becomes full meanwhile."""
+    volume = Volume(workspace, "tmpfs", 128 << 20)
+    with volume.serving(workspace) as (node, client):
+        keys = ["{q}%01000d" % number for number in range(3000)]
+        client.pipeline([("SET", key, 1) for key in keys])
+        for words in ("create feeds --prefix feed: --number 100", "set default --feed feed:main"):
+            must([BINARY, "keyspace", *words.split(), "--address", "127.0.0.1:%d" % node.admin])
+        volume.take("download", 2 << 20)
+
+        def delete(first):
+            with node.client_connection(60) as own:
+                return own.pipeline([("EVAL", SCRIPT, 1, key, "DEL", key) for key in keys[first::8]])
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            replies = set().union(*pool.map(delete, range(8)))
+        expect(replies == {1}, "replies: %s" % replies)
+
+
 def main():
     runner = Runner(__doc__)
     for check in (without_a_size, budget_without_a_size, deletions, tokens_spare_the_reserve, short_tokens_in_one_range,
-                  short_tokens_across_ranges, shared_volume, quota):
+                  short_tokens_across_ranges, deletions_behind_a_feed, shared_volume, quota):
         runner.check("disk_kinds_" + check.__name__, check)
     runner.finish()
 
