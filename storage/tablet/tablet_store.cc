@@ -111,7 +111,11 @@ Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string
       PacedDeleter::Environment{&fs, env_.background, env_.loop, env_.clock, sst_dir}, pace);
   CAIRN_TRY_VOID(fs.create_dirs(sst_dir));
   CAIRN_TRY_VOID(fs.create_dirs(snap_dir));
-  CAIRN_TRY(shared_->manifest, Manifest::open(fs, manifest_dir));
+  auto manifest = Manifest::open(fs, manifest_dir);
+  // A quota does not show in the free space, so the reserve may have given nothing up for this start yet.
+  if (!manifest && manifest.error().code == ErrorCode::kNoSpace && env_.on_no_space && env_.on_no_space())
+    manifest = Manifest::open(fs, manifest_dir);
+  CAIRN_TRY(shared_->manifest, std::move(manifest));
   const ManifestState state = shared_->manifest->state();
   shard_ = shard_of(manifest_dir);
   sample_rates();

@@ -114,6 +114,34 @@ def quota(workspace):
         expect(set(client.pipeline([("STRLEN", key) for key in kept])) == {VALUE}, "keys are missing")
 
 
+# With this library a small volume behaves like a quota on a large one, to the byte.
+MORE_FREE_SPACE = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <sys/statvfs.h>
+int statvfs(const char* path, struct statvfs* facts) {
+  int (*real)(const char*, struct statvfs*) = dlsym(RTLD_NEXT, "statvfs");
+  const int result = real(path, facts);
+  facts->f_blocks += 1 << 24;
+  facts->f_bavail += 1 << 24;
+  return result;
+}
+"""
+
+
+def start_at_a_hidden_limit(workspace):
+    """A quota leaves space for the first segment of the log, and none for the manifest."""
+    volume, library = Volume(workspace, "tmpfs", 64 << 20), os.path.join(workspace.path, "space.so")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-xc", "-", "-ldl"], input=MORE_FREE_SPACE, text=True, check=True, timeout=30)
+    volume.prefix += ["env", "LD_PRELOAD=" + library]
+    with volume.serving(workspace) as (node, client):
+        expect(client("SET", "a", 1) == b"OK", "a write")
+        node.kill()
+        volume.take("download", 4 << 20)
+        with node.start(volume.prefix).wait_ready().client_connection() as again:
+            expect(again("GET", "a") == b"1", "the key after the start")
+
+
 # What makes a key, and commands that remove it or a part of it. K and L stand for keys in different slots.
 DELETIONS = {
     "SET K v": ["DEL K", "UNLINK K", "GETDEL K", "PEXPIREAT K 1", "GETEX K PXAT 1", "DELEX K IFEQ v"],
@@ -216,7 +244,7 @@ def deletions_behind_a_feed(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (without_a_size, budget_without_a_size, deletions, tokens_spare_the_reserve, short_tokens_in_one_range,
-                  short_tokens_across_ranges, deletions_behind_a_feed, shared_volume, quota):
+                  short_tokens_across_ranges, deletions_behind_a_feed, start_at_a_hidden_limit, shared_volume, quota):
         runner.check("disk_kinds_" + check.__name__, check)
     runner.finish()
 
