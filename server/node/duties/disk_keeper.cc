@@ -167,7 +167,7 @@ void DiskKeeper::probe_quota(Instant now) {
   bool fits = true;
   for (uint64_t step = kQuotaProbeStepMin; fits && reserve_.bytes() < *trial; step *= 2) {
     const uint64_t bytes = std::min(reserve_.bytes() + step, *trial);
-    fits = reserve_.resize(bytes) && reserve_.bytes() == bytes;
+    fits = reserve_.resize(bytes, step) && reserve_.bytes() == bytes;
   }
   note_refused_write();
   if (fits) probe_at_ = regrow_at_ = now;

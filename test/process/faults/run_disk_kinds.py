@@ -11,7 +11,7 @@ import shutil
 import subprocess
 
 from harness.cluster import BINARY, Node, Skipped, expect, free_base, info, need_root, wait_for
-from harness.machine import must
+from harness.machine import must, run
 from harness.resp import Error
 from harness.runner import Runner
 
@@ -95,6 +95,15 @@ def shared_volume(workspace):
         wait_for_writes(client)
 
 
+def bytes_lost_in(volume, folder):
+    """The bytes that btrfs counts against the quota of a subvolume although they are in no file."""
+    def in_files():
+        return int(run(["du", "-sB1", os.path.join(volume.outside, folder)]).stdout.split()[0])
+    before = in_files()
+    table = must([*volume.prefix, "btrfs", "qgroup", "show", "--sync", "--raw", "-f", os.path.join(volume.path, folder)])
+    return int(table.splitlines()[-1].split()[1]) - min(before, in_files())
+
+
 def quota(workspace):
     """btrfs reports the free space of the whole volume to a subvolume with a quota."""
     volume = Volume(workspace, "btrfs", 4 << 30)
@@ -106,6 +115,7 @@ def quota(workspace):
         for number in range(3):  # A short log leaves room for more.
             keys += fill(client, "first%d" % number)
             wait_for(lambda: int(info(node.client, "persistence")["disk_log_live"]) < 16 << 20, "the log to be flushed", 60, 0.1)
+            wait_for(lambda: bytes_lost_in(volume, "limited") < 4 << 20, "the space that the reserve gave up to be free", 20, 0.5)
         expect(set(client.pipeline([("DEL", key) for key in keys[::2]])) == {1}, "deletions within the quota")
         wait_for_writes(client)
         kept = keys[1::2] + fill(client, "second")
