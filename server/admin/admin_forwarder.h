@@ -55,8 +55,6 @@ class AdminForwarder {
   const AdminSources& sources_;
   const AdminLogins& logins_;
   const Serve serve_;
-  // These hold connections of the HTTP server. In a handler of the transport they would outlive the admin loop when the
-  // process stops with a call under way.
   std::map<uint64_t, AdminDone> sent_;
   size_t sent_waits_ = 0;
   const std::shared_ptr<std::atomic<size_t>> strangers_ = std::make_shared<std::atomic<size_t>>(0);

@@ -204,11 +204,6 @@ void HttpConnection::run() {
                          .hint = "Use https:// on the same port; cairnd takes the authority with --cacert."}
                      .reply());
   }
-  // `done` may be dropped on another thread, but the connection ends on its own loop.
-  auto release = [self = shared_from_this(), &loop = server_->loop](HttpConnection*) mutable {
-    loop.post([self = std::move(self)] {});
-  };
-  const std::shared_ptr<HttpConnection> self(this, std::move(release));
   handling_ = true;
   const Duration limit = handle_limit_of(admin);
   limit_ = server_->loop.run_after(limit, [self = shared_from_this(), serial = serial_, limit] {
@@ -221,14 +216,18 @@ void HttpConnection::run() {
                         .hint = "/livez and /v1/node/profile do not need the node's range loop."}
                     .reply());
   });
-  server_->handle(std::move(admin), [self, serial = serial_, &loop = server_->loop](AdminReply reply) {
-    loop.post([self, serial, reply = std::move(reply)]() mutable {
-      if (self->serial_ != serial || !self->handling_) return;
-      self->handling_ = false;
-      self->server_->loop.cancel(std::exchange(self->limit_, 0));
-      self->write(std::move(reply));
-    });
-  });
+  // Until the answer, the timer above owns the connection. `done` must not: a handler may keep it on another thread,
+  // long after the answer, and beyond the end of this loop.
+  server_->handle(std::move(admin),
+                  [weak = weak_from_this(), serial = serial_, &loop = server_->loop](AdminReply reply) {
+                    loop.post([weak, serial, reply = std::move(reply)]() mutable {
+                      const auto self = weak.lock();
+                      if (!self || self->serial_ != serial || !self->handling_) return;
+                      self->handling_ = false;
+                      self->server_->loop.cancel(std::exchange(self->limit_, 0));
+                      self->write(std::move(reply));
+                    });
+                  });
 }
 
 void HttpConnection::write(AdminReply reply) {

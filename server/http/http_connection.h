@@ -39,7 +39,7 @@ struct HttpServer::Impl : std::enable_shared_from_this<HttpServer::Impl> {
   bool make_place();  // false: every connection is inside the handler
 };
 
-// Thread safety: on the server's loop; it also ends there, whoever drops the last hold on it.
+// Thread safety: on the server's loop, whose tasks are its only owners.
 class HttpConnection : public std::enable_shared_from_this<HttpConnection> {
  public:
   HttpConnection(boost::asio::ip::tcp::socket socket, std::shared_ptr<HttpServer::Impl> server);

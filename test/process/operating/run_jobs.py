@@ -8,7 +8,7 @@ import threading
 from harness import s3_mock
 from harness.admin_api import ask, check_against, single
 from harness.backup_place import SECRET, credentials
-from harness.cluster import Cluster, expect, wait_for
+from harness.cluster import Cluster, expect, metrics, wait_for
 from harness.command_line import cairnd_at
 from harness.operations import id_of, join, rest
 from harness.runner import Runner
@@ -213,11 +213,37 @@ def limits(workspace):
     expect([send(node, "GET", one).status for one in paths[:2]] == [404, 200], "the last 500 results stay")
 
 
+def stop_beside_waiters(workspace):
+    """A node stops cleanly while requests wait for a job. The allocator overwrites freed memory, so that a use of it crashes."""
+    node = Cluster(workspace.path, 1, {**QUIET, "storage.scrub_bytes_per_second": "64KiB"}).nodes[0]
+    node.start(["env", "MALLOC_CONF=junk:free", "MALLOC_PERTURB_=90"]).wait_ready()
+    fill(node, 200)
+    send(node, "POST", "/v1/storage/flush")
+    path = accept(node, "POST", "/v1/storage/scrub").headers["location"]
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        for _ in range(8):
+            pool.submit(send, node, "GET", path + "?wait=60s")
+            expect(send(node, "GET", path + "?wait=70ms").json()["state"] == "running", "the scrub has ended")
+        code, _ = node.terminate()
+    expect(code == 0, "the node ends with %d" % code)
+
+
+def answered_requests_free_their_connections(workspace):
+    """The handler of a compaction outlives its answer. If it kept the connection, 64 of them would lock the probes out."""
+    node = single(workspace, QUIET)
+    for _ in range(20):
+        expect(send(node, "POST", "/v1/storage/compact?range=1").status == 200, "a compaction")
+    held = metrics(node.admin)["cairn_admin_connections"]
+    expect(held < 5, "%d connections are open" % held)
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("every_202_has_a_job", every_202_has_a_job)
     runner.check("overtaken_jobs", overtaken_jobs)
     runner.check("limits", limits)
+    runner.check("stop_beside_waiters", stop_beside_waiters)
+    runner.check("answered_requests_free_their_connections", answered_requests_free_their_connections)
     runner.finish()
 
 
