@@ -27,6 +27,10 @@ bool has_secret_in_body(const Route* route, const AdminRequest& request) {
   const json body = route->body_type == kJson ? json::parse(request.body, nullptr, false) : json();
   if (!body.is_object()) return false;
   for (const auto& member : body.items()) {
+    // The rules of a user add a password with `>`, and remove one with `<`.
+    if (member.key() == "rules" && member.value().is_string() &&
+        member.value().get_ref<const std::string&>().find_first_of("<>") != std::string::npos)
+      return true;
     const config::KeySpec* key = config::find_key(member.key());
     if (member.key() == "password" || (key != nullptr && key->kind == config::KeyKind::kSecret)) return true;
   }

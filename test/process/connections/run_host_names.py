@@ -56,9 +56,11 @@ def first_address_hangs(workspace):
                               env={**os.environ, "CAIRN_ADMIN__TOKEN": TOKEN})
         expect(done.returncode == 0 and len(json.loads(done.stdout)) == 2, "the command line: %s" % done.stderr)
         # A peer with a name may be anywhere, so a secret that came with TLS does not go there without it.
-        for change, status in (({"requirepass": "another-password-of-some-length"}, 501), ({"client.max": 500}, 200)):
+        for method, path, change, status in (("PATCH", "config", {"requirepass": "another-password-of-some-length"}, 501),
+                                             ("PATCH", "config", {"client.max": 500}, 200),
+                                             ("PUT", "users/app", {"rules": "+get >a-password"}, 501), ("PUT", "users/app", {"rules": "+get"}, 201)):
             connection = http.client.HTTPSConnection("127.0.0.1", first.admin, context=context_for(certs.ca))
-            connection.request("PATCH", "/v1/config?on=2", json.dumps(change), {**ROOT_LOGIN, "Content-Type": "application/json"})
+            connection.request(method, "/v1/%s?on=2" % path, json.dumps(change), {**ROOT_LOGIN, "Content-Type": "application/json"})
             answer = Answer(connection.getresponse())
             connection.close()
             expect(answer.status == status, "%s: %s" % (change, answer.body))
