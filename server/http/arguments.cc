@@ -15,6 +15,8 @@ namespace {
 using nlohmann::json;
 
 constexpr uint64_t kNumberDigitsMax = 18;
+// For a body that only stands in for the query. The probes take one without a login, so parsing it must be cheap.
+constexpr size_t kParametersBodyBytesMax = 16 * 1024;
 
 Problem wrong_argument(std::string_view name, std::string_view why, std::string_view hint = {}) {
   return {.status = 400,
@@ -166,6 +168,8 @@ std::optional<Problem> read_body(const Route& route, RouteCall& call) {
                    .hint = fmt::format("Send the header Content-Type: {}.", route.body_type)};
   }
   if (route.body_type != kJson) return std::nullopt;
+  if (route.body.empty() && body.size() > kParametersBodyBytesMax)
+    return Problem{.status = 413, .detail = "the body of this operation has at most 16 KiB", .field = "body"};
   if (auto wrong = parse_body(body, call.body)) return wrong;
   if (auto wrong = take_parameters_from_body(route, call)) return wrong;
   if (route.body.empty()) {

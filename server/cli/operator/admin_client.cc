@@ -98,7 +98,7 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   return error(ErrorCode::kOutcomeUnknown, fmt::format("{}. The request may have been carried out", what));
 }
 
-Error refusal_by(const AdminClient& client, const HttpAnswer& answer) {
+Error refusal_by(const AdminClient& client, std::string_view method, const HttpAnswer& answer) {
   std::string why = problem_text(answer.body);
   if (why.empty()) {
     return {ErrorCode::kUnsupported,
@@ -114,7 +114,7 @@ Error refusal_by(const AdminClient& client, const HttpAnswer& answer) {
     case 403: return {ErrorCode::kInvalidArgument, why};
     case 404: return {ErrorCode::kNotFound, why};
     case 503: return {ErrorCode::kUnavailable, client.address + ": " + why};
-    case 504: return {ErrorCode::kOutcomeUnknown, why};
+    case 504: return {method == "GET" ? ErrorCode::kUnavailable : ErrorCode::kOutcomeUnknown, why};
     default: return {ErrorCode::kUnsupported, why};
   }
 }
@@ -285,7 +285,7 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
     return Error{direct.error().code,
                  problem_text(answer.body) + (answer.status == 503 ? "; " : " ") + direct.error().message};
   }
-  if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, answer);
+  if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, method, answer);
   return answer;
 }
 

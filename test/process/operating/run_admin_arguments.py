@@ -48,6 +48,7 @@ def query_or_body(workspace):
         answer = call(node, {}, "POST", target, body)
         expect((answer.status, answer.json().get("field")) == (400, field), "%s with %s: %s" % (target, body, answer.body))
     expect(ask(node.admin, "POST", split, '{"slot": 1}', {"Content-Type": "application/x-www-form-urlencoded"}).status == 415, "curl's default type")
+    expect([call(node, {}, "GET", "/livez", {"x": [0] * count}).status for count in (5000, 6000)] == [400, 413], "a large body for a probe")
     for text, line, column in (('{"name": secret}', 1, 10), ('{\n  "name": "a",\n}', 3, 1), ('{"name"', 1, 8), ("", 1, 1), ('{"a": 1e999}', None, None)):
         answer = ask(node.admin, "POST", keyspaces, text, {"Content-Type": "application/json"})
         check_against(document, document["paths"][keyspaces]["post"], answer, text)
@@ -76,9 +77,25 @@ def behind_a_proxy(_):
         proxy.shutdown()
 
 
+def wait_outlasts_a_lost_answer(_):
+    """A forwarded look at a job gets 504 if the peer connection breaks. The command looks again, as it does when its own one breaks."""
+    job = {"kind": "scrub", "progress": {"done": 0, "total": 1, "unit": "bytes"}}
+    answers = [(200, {**job, "state": "running"}), (504, {"status": 504, "detail": "node 2 has not answered"}), (200, {**job, "state": "done"})]
+
+    class Forwarder(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            status, body = answers.pop(0)
+            self.wfile.write(b"HTTP/1.0 %d Answer\r\n\r\n%s" % (status, json.dumps(body).encode()))
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Forwarder) as node:
+        threading.Thread(target=node.serve_forever, daemon=True).start()
+        cairnd("job", "wait", "scrub-1-1@2", "--address", "127.0.0.1:%d" % node.server_port, says="done")
+        node.shutdown()
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (query_or_body, behind_a_proxy):
+    for check in (query_or_body, behind_a_proxy, wait_outlasts_a_lost_answer):
         runner.check("admin_arguments_" + check.__name__, check)
     runner.finish()
 
