@@ -70,10 +70,11 @@ const ORDER = {
 
 function fits(range, words, wantedState) {
   if (wantedState && range.state !== wantedState) return false;
-  const node = /^node\s*(\d+)$/.exec(words);
-  if (node) return range.replicas.some((r) => r.node === Number(node[1]));
+  // Names come first, because the node with the name node2 may have the number 3.
   const named = state.nodes.filter((n) => n.name && n.name.toLowerCase() === words.toLowerCase()).map((n) => n.id);
   if (named.length > 0) return range.replicas.some((r) => named.includes(r.node));
+  const node = /^node\s*(\d+)$/.exec(words);
+  if (node) return range.replicas.some((r) => r.node === Number(node[1]));
   if (!/^\d+$/.test(words)) return words === "" || range.keyspace.includes(words) || range.state.includes(words);
   const number = Number(words);
   return range.id === number || (range.slots && number >= range.slots[0] && number <= range.slots[1]);

@@ -51,7 +51,9 @@ export async function keepLogin() {
   if (!access.token || isBySession() || isMixed() || session.process === currentProcess()) return;
   session.process = currentProcess();
   const made = await askJson("/v1/session", "POST").catch(() => null);
-  if (made) keep(made.token);
+  if (!made) return;
+  keep(made.token);
+  tabs.postMessage({ token: made.token }); // Other tabs may be waiting for a login.
 }
 
 const LOGOUT_PATIENCE_MS = 2000;

@@ -5,7 +5,7 @@ nodes come by forwarding. Also the figures by command, and the totals and groups
 import contextlib
 import json
 
-from console_page import MARKUP, clean, look_at, shoot, shows
+from console_page import MARKUP, clean, console_of, look_at, shoot, shows
 from harness.admin_api import TOKEN, single
 from harness.browser import Browser
 from harness.cluster import Cluster, expect, wait_for
@@ -68,6 +68,36 @@ def keeps_the_login(workspace):
         reload(browser)
         shows(browser, "#wrong", "session has ended")
         clean(browser, node.admin, allowed=("401", "503", "ERR_"))
+
+
+def logs_in_waiting_tabs(workspace):
+    """After a restart of their node, all tabs ask for a login. One login must serve them all."""
+    node = single(workspace, {"admin.token": TOKEN, "cluster.ranges": 2})
+    with contextlib.closing(Browser(workspace.path)) as browser:
+        def open_tab():
+            target = browser.call("Target.createTarget", url="about:blank")["targetId"]
+            browser.session = None
+            browser.session = browser.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
+            browser.open("http://127.0.0.1:%d/" % node.admin)
+            browser.until(GATE, "the login")
+            return browser.session
+
+        waiting, _ = open_tab(), open_tab()
+        browser.submit("#token", TOKEN)
+        session = browser.until(KEPT, "the session")
+        browser.session = waiting
+        browser.call("Page.bringToFront")
+        browser.until(BOARD, "the board in the tab that has waited")
+        expect(browser.value(KEPT) == session, "the tabs have different sessions, and a logout would end only one")
+
+
+def finds_ranges_by_name(workspace):
+    """Under compose, the node with the name node2 need not have the number 2."""
+    node = single(workspace, {"node.name": "node2", "cluster.ranges": 2})
+    with console_of(workspace, node, "#ranges") as browser:
+        for words, rows in (("node 1", 3), ("node 2", 0), ("node2", 3)):
+            browser.enter("#search", words)
+            browser.until("document.querySelectorAll('#ranges .replica').length === %d" % rows, "%d ranges for '%s'" % (rows, words))
 
 
 def shows_other_nodes(workspace):
@@ -158,7 +188,7 @@ def counts_keys(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (keeps_the_login, shows_other_nodes, counts_keys):
+    for check in (keeps_the_login, logs_in_waiting_tabs, finds_ranges_by_name, shows_other_nodes, counts_keys):
         runner.check("whole_cluster_" + check.__name__, check)
     runner.finish()
 
