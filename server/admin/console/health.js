@@ -17,6 +17,12 @@ function replicasText({ keyspaces, nodes }) {
 const hintLine = (hint) =>
   holding("span", "", ...hint.split("`").map((part, i) => (i % 2 ? make("code", "", part) : part)));
 
+// The text of a message has only the numbers of the nodes that it blames.
+function blamedText({ nodes, node_names: names = [] }) {
+  const named = names.flatMap((name, i) => (name ? [`node ${nodes[i]} is ${name}`] : []));
+  return named.length > 0 ? ` ${sentence(named.join(", "))}.` : "";
+}
+
 export function showHealth(cluster) {
   Object.assign(lastVerdict, { node: cluster.node, at: Date.now() });
   $("health").className = "health " + cluster.status;
@@ -44,7 +50,7 @@ export function showHealth(cluster) {
   $("messages").replaceChildren(
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
-      item.append(make("b", "", sentence(m.text)), hintLine(m.hint));
+      item.append(make("b", "", sentence(m.text)), hintLine(m.hint + blamedText(m)));
       return item;
     }),
   );

@@ -14,6 +14,7 @@ from harness.operations import id_of
 from harness.runner import Runner
 
 BOARD, GATE = "document.getElementById('board')?.hidden === false", "document.getElementById('gate')?.hidden === false"
+LONG_NAME = "cedar.rack17.databases.production.frankfurt.europe.example.internal"  # No line may break at a dot.
 KEPT = "sessionStorage.getItem('cairn-session')"
 
 
@@ -102,7 +103,7 @@ def finds_ranges_by_name(workspace):
 
 def shows_other_nodes(workspace):
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 3, "cluster.replication_factor": 1, "cluster.balance": False})
-    for node, name in zip(cluster.nodes, ("ash", "birch", "cedar-with-a-long-name.db.eu-central.example.internal")):
+    for node, name in zip(cluster.nodes, ("ash", "birch", LONG_NAME)):
         node.flags += ["--node.name=" + name, "--admin.advertise=127.0.0.1:%d" % (node.admin + 5)]
     first, second, third = cluster.start().nodes
     label = "node %d (birch)" % id_of(second)
@@ -141,6 +142,12 @@ def shows_other_nodes(workspace):
         browser.value("location.hash = 'range/%d'" % elsewhere[0])
         shows(browser, "#n-tree", "of the replica on " + label)
         look_at(browser, workspace, "tree-elsewhere", "#n-tree")
+        browser.value("location.hash = 'range/0'")
+        shows(browser, "[data-view=range]", LONG_NAME)
+        look_at(browser, workspace, "named-replicas")
+        browser.size(400, 900)
+        browser.until("innerWidth === 400 && [...document.querySelectorAll('.node .name')].every((e) => e.scrollWidth <= e.clientWidth)",
+                      "name and role fit the card of a replica")
         browser.click("[data-shows=commands]")
         get = browser.until("%s?.[2] === '0/s' && %s" % (row("GET"), row("GET")), "the calls of GET")
         expect(get[1] == "2,100" and all(cell.endswith("s") for cell in get[4:7]), "the row of GET: %s" % get)
@@ -151,6 +158,10 @@ def shows_other_nodes(workspace):
         browser.enter("#calls-node", "all")
         third.kill()
         shows(browser, "#n-calls", "without node")
+        look_at(browser, workspace, "calls-without-a-node", "#n-calls")
+        browser.click("[data-shows=overview]")
+        shows(browser, "#messages", "is " + LONG_NAME)
+        look_at(browser, workspace, "named-warning")
         clean(browser, first.admin, allowed=("409", "503"))
 
 
