@@ -119,7 +119,10 @@ Result<config::NodeConfig> load_as_service(const std::string& file, const CliInp
 }
 
 int run_urls(const CliInput& input) {
-  const auto config = load_as_service(input.text("--config", "/etc/cairn/cairn.yaml"), input);
+  const std::string file = input.text("--config", "/etc/cairn/cairn.yaml");
+  if (const std::string secrets = service_environment({}, file).unreadable; !secrets.empty())
+    return wrong_argument("this user may not read the secrets in " + secrets + "; run the command as root");
+  const auto config = load_as_service(file, input);
   if (!config) return kExitConfiguration;
   if (!input.has("which")) return print(connection_text(*config));
   const std::string which = input.text("which");

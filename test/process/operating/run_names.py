@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pathlib
 import re
 import shutil
 import socket
@@ -147,6 +148,17 @@ def urls(workspace):
     expect(cairnd("urls", "internal", "--config", node.file).returncode == 2, "a node without internal ports")
 
 
+def urls_without_secrets(workspace):
+    """A user who may not read the service's secrets must not get a URL that lacks the password."""
+    file, secrets = os.path.join(workspace.path, "cairn.yaml"), pathlib.Path(workspace.path, "cairn.env")
+    write_config(file, {"data_dir": "data"})
+    secrets.write_text("CAIRN_REQUIREPASS=secret\n")
+    secrets.chmod(0)
+    unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+    done = subprocess.run([*unprivileged, BINARY, "urls", "client", "--config", file], capture_output=True, text=True, timeout=60)
+    expect(done.returncode == 2 and not done.stdout and "cairn.env" in done.stderr, str(done))
+
+
 def log_files(workspace):
     file = os.path.join(workspace.path, "cairn.yaml")
     for path, warns in (("audit.log", False), ("missing/audit.log", True), (".", True)):
@@ -158,7 +170,7 @@ def log_files(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (names, internal_ports, internal_host, exit_codes, urls, log_files):
+    for check in (names, internal_ports, internal_host, exit_codes, urls, urls_without_secrets, log_files):
         runner.check("node_" + check.__name__, check)
     runner.check("node_internal_ports_with_tls", lambda workspace: internal_ports(workspace, tls=True))
     runner.finish()
