@@ -382,6 +382,19 @@ def compose_with_tls(workspace):
         expect(line in shown, line)
 
 
+def moved_backups(workspace):
+    """The manual's line that moves the backups to the store `old` loses none, however often it is typed."""
+    script = re.search(r"^docker compose exec node1 sh -c '(.*/backups.*)'$", read("..", "docs", "operating", "docker.md"), re.M)[1]
+    volume = pathlib.Path(workspace.path)
+    for store, backup in (("local", "newer"), ("old", "earlier")):
+        pathlib.Path(workspace.sub(store), backup).touch()
+    for _ in range(2):
+        run(["sh", "-c", script.replace("/backups", workspace.path)])
+        stores = {store: os.listdir(volume / store) for store in ("local", "old")}
+        expect(stores == {"local": [], "old": ["newer"]}, "the stores hold %s" % stores)
+    expect(list(volume.rglob("earlier")), "the earlier backup is lost")
+
+
 def monitoring(services):
     """The files of the profile are there, and name each other and the services rightly."""
     def mounted(name):
@@ -480,7 +493,7 @@ def compose(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls):
+    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls, moved_backups):
         runner.check("deploy_" + check.__name__, check)
     runner.finish()
 
