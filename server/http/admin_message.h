@@ -35,8 +35,8 @@ struct Caller {
 struct HashedLogin {
   enum class Kind : uint8_t { kNone, kPassword, kToken };
   Kind kind = Kind::kNone;
-  std::string user = {};  // of a password
-  std::string hash = {};  // of the secret, as acl::hash_of_secret() makes it
+  std::string user = {};  // Only a login by password names its user.
+  std::string hash = {};  // The password or token, hashed by acl::hash_of_secret().
   bool of_session = false;
 };
 

@@ -150,7 +150,7 @@ cairn_process_test(inside CI 35 KIND browser)
 cairn_process_test(key_browser USUAL 5)
 cairn_process_test(lab CI 20 ONLY page KIND browser)
 cairn_process_test(lab USUAL 8)
-cairn_process_test(whole_cluster CI 60 KIND browser)
+cairn_process_test(whole_cluster CI 85 KIND browser)
 
 # faults
 cairn_process_test(damage CI 16 ONLY log_bit sstable)
