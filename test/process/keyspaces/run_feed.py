@@ -387,7 +387,9 @@ def stream_away(workspace):
 
 def full_disk(workspace):
     """The disk with the only copy of the stream is full."""
-    cluster, disks = start_on_small_disks(workspace, settings={"cluster.redirect": "never", "storage.memtable_bytes": 1 << 20})
+    # The planner would move the stream off a disk that is nearly full, which would then never fill.
+    settings = {"cluster.balance": False, "cluster.redirect": "never", "storage.memtable_bytes": 1 << 20}
+    cluster, disks = start_on_small_disks(workspace, settings=settings)
     try:
         with_feed(cluster, replication_factor=1)
         holder = cluster.leader_of(STREAM)
