@@ -394,15 +394,26 @@ def full_disk(workspace):
         with_feed(cluster, replication_factor=1)
         holder = cluster.leader_of(STREAM)
         door, disk = next(node for node in cluster.nodes if node is not holder), disks[cluster.nodes.index(holder)]
+        chance = random.Random(1)
 
         def is_full():
             disk.fill()
-            ask(door, "SET", "feed:ballast", "x" * 500_000)
+            ask(door, "SET", "feed:ballast:%d" % chance.getrandbits(32), chance.randbytes(100_000))  # No flush makes this smaller.
             return metrics(holder.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(holder)
         wait_for(is_full, "a full disk", 60, 0.05)
         keys = ["k%d" % i for i in range(100)]
         write_each(door, keys)
-        wait_for(lambda: disk.fill() or "feed_lags" in feed_messages(door), "feed_lags", 30, 0.1)
+
+        def lags():
+            # A flush may free enough room for the events so far. So the disk is filled again, and further events follow.
+            if is_full():
+                key = "k%d" % len(keys)
+                reply = ask(door, "SET", key, 1)
+                expect(reply == b"OK" or reply.startswith("MISCONF"), "SET: %s" % reply)
+                if reply == b"OK":
+                    keys.append(key)
+            return "feed_lags" in feed_messages(door)
+        wait_for(lags, "feed_lags", 30, 0.1)
         disk.free()
         await_events(door, {"(gap)": ["start"], **{key: ["set"] for key in keys}})
         await_well(cluster)
