@@ -121,6 +121,9 @@ class Browser:
         while True:
             message = self.receive()
             if message.get("id") == self.number:
+                # A page that is being replaced drops the call. A wait then asks the new page, as after any broken connection.
+                if any(text in str(message.get("error")) for text in ("navigated or closed", "context was destroyed", "Cannot find context")):
+                    raise ConnectionResetError("%s: %s" % (method, message["error"]))
                 expect("error" not in message, "%s: %s" % (method, message.get("error")))
                 return message["result"]
             self.events.append(message)
@@ -165,13 +168,7 @@ class Browser:
         return self.value("(document.querySelector(%s) || {}).innerText || ''" % json.dumps(selector))
 
     def until(self, expression, what, limit=40):
-        def look():
-            try:
-                return self.value(expression)
-            except Failure as failure:  # A page may load itself anew.
-                if not any(word in str(failure) for word in ("navigated or closed", "context was destroyed", "Cannot find context")):
-                    raise
-        return wait_for(look, what, limit, 0.1)
+        return wait_for(lambda: self.value(expression), what, limit, 0.1)
 
     def size(self, width, height, dark=False, mobile=False):
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=mobile)
