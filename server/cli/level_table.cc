@@ -126,6 +126,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "the [chunks](../internals/decisions/long-strings.md) of an interrupted large write are deleted, also those that "
      "older builds left"},
     {kNodeNamesLevel, "nodes have [names](running.md#names-of-nodes)"},
+    {kSparseStringsLevel, "bitmaps are sparse, and bit offsets reach 2^32 - 1"},
+    {kPackedCollectionsLevel, "small collections are packed into one row"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -86,7 +86,9 @@ inline constexpr uint32_t kLiveUndoLevel = 24;
 inline constexpr uint32_t kFeedGapsLevel = 24;
 inline constexpr uint32_t kListedChunksLevel = 24;
 inline constexpr uint32_t kNodeNamesLevel = 25;
+inline constexpr uint32_t kSparseStringsLevel = 26;
+inline constexpr uint32_t kPackedCollectionsLevel = 26;
 
-inline constexpr uint32_t kBuildLevel = 25;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 26;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server
