@@ -4,9 +4,10 @@ from typing import Callable
 from .features import (any_keys, backups, cache, collections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, memory, messages, placement, regions, scripts, security,
                        series, sharding, socket_threads, transfer)
-from .results import ETCD
+from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
+from .workloads.section import workloads
 
 
 class Section:
@@ -32,6 +33,7 @@ STANDARD = {
     "engine": standard(engine.engine),
 }
 FEATURES = {
+    "workloads": Section(workloads, REDIS_8, REDIS_7, rounds=1, before=None),
     "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
     "across-ranges": Section(any_keys.across_ranges, rounds=7),
     "forwarded": Section(any_keys.forwarded, rounds=3, seconds=1, before=None),
