@@ -33,6 +33,7 @@ void GrowthNode::start() {
   options.balance = options.balance && !across_;
   options.replica.origin_rows_max = 512;
   options.replica.whole_bytes_max = 4096;
+  options.replica.packed_bytes_max = 256;
   options.replica.chunk_bytes = 1024;
   options.replica.work_here_max = 1024;
   options.replica.arguments_here_max = 1024;

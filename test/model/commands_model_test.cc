@@ -58,6 +58,7 @@ class Runner {
     h_.sink.rows.knows_exploded = random_.below(2) == 0;
     h_.sink.is_whole = random_.below(2) == 0;
     if (random_.below(2) == 0) h_.sink.rows.whole_max = random_.below(24);
+    if (seed % 2 == 0) h_.sink.rows.packed_bytes_max = 64;
   }
 
   void run(int steps) {

@@ -123,6 +123,7 @@ class Life {
       o.replica.whole_bytes_max = r.between(0, 6);
       o.replica.chunk_bytes = static_cast<uint32_t>(r.between(3, 30));
     }
+    if (chunks || report_.seed % 4 != 0) o.replica.packed_bytes_max = 80;  // Small collections move into rows.
     o.replace_after = r.chance(0.5) ? r.between(1, 4) * kSecond : o.replace_after;
     o.rebalancing = static_cast<sharding::Rebalancing>(r.below(sharding::kRebalancingNames.size()));
     o.settle_time = r.between(1, 20) * kSecond;

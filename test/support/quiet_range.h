@@ -23,6 +23,7 @@ struct QuietRange : NodeCluster {
     options.whole = true;
     options.balance = false;
     options.replica.whole_bytes_max = 2000;
+    options.replica.packed_bytes_max = 64;
     options.replica.chunk_bytes = 500;
     options.replica.bulk_piece_bytes = 1000;
     options.replica.arguments_here_max = 64;

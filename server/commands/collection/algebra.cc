@@ -42,7 +42,19 @@ class MemberCursor {
   }
 
  private:
+  // A packed source has an order of its own, so it is read at once and sorted as rows would be.
+  void read_packed() {
+    piece_.reserve(rows_->count);
+    visit_members(*rows_, [&](std::string_view member, std::string_view value) {
+      piece_.push_back({member_row(member), std::string(value)});
+      return rows_->call().hold(member.size());
+    });
+    std::ranges::sort(piece_, {}, &SourceRow::name);
+    ended_ = true;
+  }
+
   void refill() {
+    if (rows_->packed() != nullptr) return read_packed();
     const size_t wanted = std::min(std::max(2 * piece_.size(), kFirstPieceRows), piece_rows_);
     Interval rest = member_rows();
     if (!piece_.empty()) rest.from = next_name(piece_.back().name);
@@ -148,25 +160,39 @@ void subtract(std::deque<Collection>& sources, const CombinedVisit& visit) {
     const std::string* other = others.lowest();
     for (; other != nullptr && *other < row->name; other = others.lowest()) others.take(values);
     if (other != nullptr && *other == row->name) continue;
-    if (std::ranges::any_of(asked, [&](size_t i) { return sources[i].get(row->name).has_value(); })) continue;
+    if (std::ranges::any_of(asked,
+                            [&](size_t i) { return find_member(sources[i], member_of_row(row->name)).has_value(); }))
+      continue;
     values.assign(1, {0, row->value});
     if (first.call().ok() && !visit(member_of_row(row->name), values)) return;
   }
 }
+
+// Searching a packed set costs less than sorting it.
+bool is_packed_set(Collection& source) { return source.packed() != nullptr && source.encoding() == Encoding::kSet; }
 
 // The smallest source drives, so no other one is asked more often than it has members.
 void intersect(std::deque<Collection>& sources, const CombinedVisit& visit) {
   const auto smallest = std::ranges::min_element(sources, {}, &Collection::count);
   const auto driver = static_cast<size_t>(smallest - sources.begin());
   if (!smallest->call().expect(smallest->count * sources.size())) return;
+  std::vector<SourceValue> values;
+  if (std::ranges::all_of(sources, is_packed_set)) {
+    for (size_t i = 0; i < sources.size(); ++i) values.push_back({i, {}});
+    return visit_members(*smallest, [&](std::string_view member, std::string_view /*value*/) {
+      const auto has_it = [&](Collection& source) { return &source == &*smallest || find_member(source, member); };
+      return smallest->call().spend(sources.size() - 1) &&
+             (!std::ranges::all_of(sources, has_it) || visit(member, values));
+    });
+  }
   std::vector<MemberCursor> cursors;
   cursors.reserve(sources.size());
   for (size_t i = 0; i < sources.size(); ++i) cursors.emplace_back(sources, i);
-  std::vector<SourceValue> values;
   for (MemberCursor& cursor = cursors[driver]; const SourceRow* row = cursor.peek(); cursor.advance()) {
     values.clear();
     for (size_t i = 0; i < sources.size(); ++i) {
-      const auto value = is_much_larger(sources[i], *smallest) ? sources[i].get(row->name) : cursors[i].find(row->name);
+      const auto value = is_much_larger(sources[i], *smallest) ? find_member(sources[i], member_of_row(row->name))
+                                                               : cursors[i].find(row->name);
       if (!value) break;
       values.push_back({i, *value});
     }

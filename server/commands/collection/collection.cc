@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/codec.h"
 #include "sharding/key_encoding.h"
 #include "storage/rows/row_page.h"
@@ -10,6 +11,9 @@ namespace cairn::server {
 namespace {
 // Every change of an inline collection replicates all of it.
 constexpr size_t kInlineRowsBytesMax = 1024;
+// A queue whose workers keep up holds a few jobs. It stays inline even if they are large, because otherwise each job
+// would create a version of the list and delete it again.
+constexpr size_t kShortListElementsMax = 4;
 constexpr uint64_t kFirstPageBytes = 4u << 20;
 // A command runs again for each page that comes from disk, so pages grow.
 constexpr uint64_t kPageGrowth = 4;
@@ -33,7 +37,29 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
   call.take(state);
   if (state == KeyState::kFound) meta_ = access.meta();
   existed = exists();
-  if (exists() && !wrong_type()) decode();
+  if (exists() && !wrong_type()) {
+    decode();
+  } else if (may_pack()) {
+    layout_ = Layout::kPacked;
+  }
+}
+
+bool Collection::may_pack() const {
+  return (encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet) &&
+         call_.ctx.rows.level >= kPackedCollectionsLevel;
+}
+
+PackedItems Collection::unpack() {
+  CAIRN_ASSERT(layout_ == Layout::kPacked);
+  layout_ = Layout::kUnpacked;
+  count = 0;
+  return std::exchange(packed_, {});
+}
+
+bool Collection::take_conversion() {
+  const bool is_due = layout_ == Layout::kRows && may_pack();
+  if (is_due) layout_ = Layout::kUnpacked;
+  return is_due;
 }
 
 void Collection::decode() {
@@ -41,8 +67,14 @@ void Collection::decode() {
   expire_ms = meta_->expire_ms;
   set_version(meta_->version);
   Decoder in(meta_->payload.substr(kCollectionNumbersBytes));
-  outgrown = in.u8() != 0;
+  const uint8_t stored_flags = in.u8();
+  outgrown = (stored_flags & 1U) != 0;
+  layout_ = static_cast<Layout>(stored_flags >> 1U);
   header_ = in.bytes();
+  const bool has_members = encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet;
+  if (layout_ > (has_members ? Layout::kUnpacked : Layout::kRows) ||
+      (layout_ == Layout::kPacked && (exploded() || !packed_.open(in.raw(in.remaining()), count))))
+    in.fail();
   while (in.ok() && !in.at_end()) {
     const std::string_view name = in.bytes();
     inline_rows_.emplace_hint(inline_rows_.end(), name, in.bytes());
@@ -184,6 +216,8 @@ void Collection::drop(bool keep_expiry) {
   }
   meta_.reset();
   inline_rows_.clear();
+  packed_ = {};
+  layout_ = may_pack() ? Layout::kPacked : Layout::kRows;
   header_ = {};
   set_version(0);
   count = 0;
@@ -198,10 +232,13 @@ void Collection::start_over() {
 }
 
 bool Collection::fits_inline() const {
+  if (inline_rows_.empty()) return true;
+  const bool is_short_list = encoding_ == Encoding::kList && count <= kShortListElementsMax;
+  const size_t bytes_max = std::max<size_t>(kInlineRowsBytesMax, is_short_list ? call_.ctx.rows.packed_bytes_max : 0);
   size_t bytes = 0;
   return std::ranges::all_of(inline_rows_, [&](const auto& row) {
     bytes += 2 + row.first.size() + row.second.size();
-    return bytes <= kInlineRowsBytesMax;
+    return bytes <= bytes_max;
   });
 }
 
@@ -213,7 +250,9 @@ void Collection::explode() {
 }
 
 void Collection::reserve(uint64_t elements) {
-  if (elements > kInlineRowsBytesMax && call_.expect(WorkBudget::kRow * elements)) explode();
+  if (elements <= PackedItems::kItemsMax) return;
+  if (layout_ == Layout::kPacked) (void)unpack();
+  if (call_.expect(WorkBudget::kRow * elements)) explode();
 }
 
 void Collection::save(std::string_view header) {
@@ -229,15 +268,20 @@ void Collection::save(std::string_view header) {
     bulk->move_bulk(before, row_key({}));
   }
   if (may_keep_meta_row && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
-      meta_->expire_ms == expire_ms && header == header_ && outgrown == (meta_->payload[kCollectionNumbersBytes] != 0))
+      meta_->expire_ms == expire_ms && header == header_ &&
+      flags() == static_cast<uint8_t>(meta_->payload[kCollectionNumbersBytes]))
     return;
   if (exists()) meta_->version = 0;  // The stored row is no longer the one that was read.
   std::string& row = value_scratch();
   append_meta_header(row, encoding_, expire_ms);
   put_u64(row, version_);
   put_u64(row, count);
-  put_u8(row, outgrown);
+  put_u8(row, flags());
   put_bytes(row, header);
+  if (layout_ == Layout::kPacked) {
+    CAIRN_ASSERT(packed_.size() == count && inline_rows_.empty() && !exploded());
+    packed_.append_to(row);
+  }
   for (const auto& [name, value] : inline_rows_) {
     put_bytes(row, name);
     put_bytes(row, value);

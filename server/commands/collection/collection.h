@@ -9,9 +9,11 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/commands/collection/call.h"
+#include "server/commands/collection/packed_items.h"
 
 namespace cairn::server {
 
@@ -27,6 +29,8 @@ Interval names_under(std::string_view prefix);
 // A sorted map from row names to values. The first byte of a name tells which part of the collection the row belongs
 // to. A small collection keeps the map in the key's meta row, and a large one has a row for each name. The code of
 // lists, sets and the other types does not see the difference.
+//
+// A small set or sorted set has no map. Its members are packed() into the meta row instead, each only once.
 class Collection {
  public:
   // A visitor returns false to stop. Its views last only for the call, which must not change this collection.
@@ -46,10 +50,16 @@ class Collection {
   bool wrong_type() const { return meta_ && meta_->encoding != encoding_; }
   Encoding encoding() const { return encoding_; }
   bool exploded() const { return version_ != 0; }
+  // Returns null if the collection is a map of rows.
+  PackedItems* packed() { return layout_ == Layout::kPacked ? &packed_ : nullptr; }
+  // Turns a packed collection into an empty map, and returns its items, which the caller then puts as rows.
+  PackedItems unpack();
+  // Returns true once for a set or sorted set that was written before the cluster could pack it.
+  bool take_conversion();
   std::string_view header() const { return header_; }  // The header that the code of the type has given to save().
   Call& call() const { return call_; }
   // Charges the WorkBudget for opening this key. False: the command has to run again in the background.
-  bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size()); }
+  bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size() + packed_.size()); }
 
   // Returns a buffer in which to build a row name, so that the next call needs no copy. The buffer is valid until the
   // next call of any function.
@@ -103,6 +113,11 @@ class Collection {
   bool existed = false;  // The key existed before the command, with any type. Otherwise save() sends the event `new`.
 
  private:
+  // The values are stored in the meta row. kUnpacked is a map of rows that was found too large to be packed.
+  enum class Layout : uint8_t { kRows = 0, kPacked = 1, kUnpacked = 2 };
+
+  bool may_pack() const;
+  uint8_t flags() const { return static_cast<uint8_t>(std::to_underlying(layout_) << 1U | uint8_t{outgrown}); }
   void decode();
   void send_events(std::string_view event, bool stored) const;
   bool scan_pages(const Interval& names, const Scan& how, const Visit& visit);
@@ -123,6 +138,8 @@ class Collection {
   size_t key_prefix_bytes_ = 0;
   std::string_view header_;
   uint64_t version_ = 0;
+  Layout layout_ = Layout::kRows;
+  PackedItems packed_;  // It is empty unless the layout is kPacked, in which case there are no rows.
   std::pmr::monotonic_buffer_resource memory_;
   // The rows of a small collection, which is stored in its meta row. Its size limit is checked only in save().
   std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};

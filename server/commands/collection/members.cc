@@ -31,6 +31,34 @@ void append_member_row(std::string& row, std::string_view member) {
 struct Member {
   std::string name, value;
 };
+
+size_t packed_value_bytes(const Collection& rows) { return rows.encoding() == Encoding::kSet ? 0 : sizeof(double); }
+
+// Shorter members come first, and those with a minus sign come before all others in reverse order. That is a total
+// order of all strings, and for integers it is their numeric order.
+[[gnu::always_inline]] inline bool is_before_in_set(std::string_view a, std::string_view b) {
+  const bool negative = a.starts_with('-');
+  if (negative != b.starts_with('-')) return negative;
+  if (negative) std::swap(a, b);
+  return a.size() != b.size() ? a.size() < b.size() : a < b;
+}
+
+// Returns the number of items if the member is absent.
+size_t index_of_member(Collection& rows, const PackedItems& items, std::string_view member) {
+  if (rows.encoding() == Encoding::kSet) {
+    const size_t index = packed_index(items, Encoding::kSet, member);
+    return index < items.size() && items[index] == member ? index : items.size();
+  }
+  constexpr size_t kItemsPerWorkUnit = 32;
+  if (!rows.call().spend(items.size() / kItemsPerWorkUnit)) return items.size();
+  for (size_t index = 0; index < items.size(); ++index) {
+    const std::string_view item = items[index];
+    // Members often share their length and a prefix, so the last byte rules out most of them.
+    if (item.size() != sizeof(double) + member.size() || (!member.empty() && item.back() != member.back())) continue;
+    if (item.ends_with(member)) return index;
+  }
+  return items.size();
+}
 }  // namespace
 
 std::string member_row(std::string_view member) {
@@ -48,7 +76,43 @@ void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_
 std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
 Interval member_rows() { return names_under(kMemberPart); }
 
+size_t packed_index(const PackedItems& items, Encoding encoding, std::string_view item) {
+  if (encoding == Encoding::kSet)
+    return items.partition_point([&](std::string_view other) { return is_before_in_set(other, item); });
+  return items.partition_point([&](std::string_view other) { return other < item; });
+}
+
+void pack_if_small(Collection& rows) {
+  if (!rows.take_conversion() || rows.count == 0 || rows.count > PackedItems::kItemsMax) return;
+  PackedItems items;
+  visit_members(rows, [&](std::string_view member, std::string_view value) {
+    const std::string item = std::string(value.substr(0, packed_value_bytes(rows))).append(member);
+    return items.insert(packed_index(items, rows.encoding(), item), item, rows.call().ctx.rows.packed_bytes_max);
+  });
+  if (items.size() != rows.count || !rows.call().ok()) return;
+  rows.start_over();
+  rows.count = items.size();
+  *rows.packed() = std::move(items);
+}
+
+std::optional<std::string_view> find_member(Collection& rows, std::string_view member) {
+  const PackedItems* items = rows.packed();
+  if (items == nullptr) return rows.get(member_row(member));
+  const size_t index = index_of_member(rows, *items, member);
+  if (index == items->size()) return std::nullopt;
+  return (*items)[index].substr(0, packed_value_bytes(rows));
+}
+
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row) {
+  if (const PackedItems* items = rows.packed()) {
+    if (!rows.call().spend(rows.count)) return;
+    const size_t first = first_row.empty() ? 0 : index_of_member(rows, *items, member_of_row(first_row));
+    for (size_t index = first; index < items->size(); ++index) {
+      const std::string_view item = (*items)[index], value = item.substr(0, packed_value_bytes(rows));
+      if (!visit(item.substr(value.size()), value)) break;
+    }
+    return;
+  }
   rows.call().expect(rows.count);
   Interval names = member_rows();
   if (!first_row.empty()) names.from = first_row;
@@ -87,6 +151,11 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
   const uint64_t wanted = rows.count <= kInlineFieldsMax ? rows.count : rows_to_look_at(options);
   std::vector<Member> found;
   uint64_t seen = 0, last = kHashEnd, next = 0;
+  const auto collect = [&](std::string_view member, std::string_view value) {
+    if (!options.pattern || glob_matches(*options.pattern, member))
+      found.push_back({std::string(member), std::string(value)});
+    return true;
+  };
   const auto look = [&](std::string_view name, std::string_view value) {
     const uint64_t hash = get_big_u32(name.data() + kMemberPart.size());
     if (seen++ >= wanted && hash != last) {
@@ -94,12 +163,13 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
       return false;
     }
     last = hash;
-    name.remove_prefix(kMemberAt);
-    if (!options.pattern || glob_matches(*options.pattern, name))
-      found.push_back({std::string(name), std::string(value)});
-    return true;
+    return collect(member_of_row(name), value);
   };
-  rows.scan({hash_bound(cursor), hash_bound(kHashEnd)}, {.expected = wanted + 1}, look);
+  if (rows.packed() != nullptr) {
+    visit_members(rows, collect);
+  } else {
+    rows.scan({hash_bound(cursor), hash_bound(kHashEnd)}, {.expected = wanted + 1}, look);
+  }
   call.reply.array(2);
   call.reply.bulk(std::to_string(next));
   const bool with_values = text_of != nullptr && !options.names_only;

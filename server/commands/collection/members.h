@@ -1,4 +1,5 @@
-// The rows by which sets and sorted sets find a member. They lie in the order of the members' hashes.
+// How sets and sorted sets find a member. Large ones have a row for each, in the order of the members' hashes. Small
+// ones are packed: an item of a set is its member, and an item of a sorted set is a score followed by the member.
 #pragma once
 
 #include <string>
@@ -14,7 +15,15 @@ void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_
 std::string_view member_of_row(std::string_view row);
 Interval member_rows();
 
-// Calls `visit(member, value)`, from `first_row` on if there is one.
+// Returns the index that an item has, or would get, in a packed collection. A sorted set is ordered by score, and a set
+// so that its integers ascend.
+size_t packed_index(const PackedItems& items, Encoding encoding, std::string_view item);
+// Packs a small collection that an earlier cluster level has stored as rows. Call it before saving a change.
+void pack_if_small(Collection& rows);
+
+// Returns the value of a member, which in a sorted set is its score. It is valid until the collection changes.
+std::optional<std::string_view> find_member(Collection& rows, std::string_view member);
+// Calls `visit(member, value)`. With `first_row`, it resumes an earlier visit of the same state at that member.
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
 // Returns random member indexes, each with the same chance. With a negative `count` they may repeat.

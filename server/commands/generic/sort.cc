@@ -82,8 +82,7 @@ class Sort {
       if (!call_.expect(WorkBudget::kRow * list.size())) return false;
       list.walk(from, list.size(), [&](std::string_view, std::string_view element) { return add(element); });
     } else if (SortedSet scored(call_, call_.argv[1]); !scored.rows.wrong_type()) {
-      scored.order.walk({.from = from, .expected = scored.size()},
-                        [&](std::string_view key) { return add(member_of(key)); });
+      scored.walk({.from = from, .expected = scored.size()}, [&](std::string_view key) { return add(member_of(key)); });
     } else {
       Collection set(call_, call_.argv[1], Encoding::kSet);
       if (!set.usable()) return false;

@@ -180,7 +180,7 @@ class GeoSearch {
     const auto wants_more = [&] { return !any_ || std::ssize(found_) < limit_; };
     for (const auto& [first, end] : area_.score_ranges()) {
       if (!wants_more()) return;
-      set_.order.walk({order_key(first), order_key(end), End::kLow, 0, kPlacesAtFirst}, [&](std::string_view key) {
+      set_.walk({order_key(first), order_key(end), End::kLow, 0, kPlacesAtFirst}, [&](std::string_view key) {
         const auto meters = area_.meters_to(GeoPoint::of_score(score_of(key)));
         if (!area_.vertices.empty() && !call_.spend(WorkBudget::kRow * (area_.vertices.size() / kEdgesPerRow)))
           return false;

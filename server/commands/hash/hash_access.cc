@@ -11,14 +11,32 @@ namespace {
 
 using Field = HashField;
 
-bool fits_inline(const Fields& fields) {
+bool fits_inline(const RowLimits& limits, const Fields& fields) {
   if (fields.size() > kInlineFieldsMax) return false;
   size_t bytes = 0;
-  for (const Field& field : fields) {
-    if (field.name.size() > kInlineItemBytesMax || field.value.size() > kInlineItemBytesMax) return false;
-    bytes += 2 + field.name.size() + field.value.size();  // items this small have lengths of one byte
+  for (const Field& field : fields) bytes += written_bytes(field.name) + written_bytes(field.value);
+  return bytes <= limits.packed_bytes_max;
+}
+
+// Replaces the value of one field of an inline hash, and copies the other fields without decoding them. Returns false,
+// and writes nothing, if the field is new or the hash would become too large.
+bool replace_inline_value(const RowLimits& limits, KeyAccess& key, std::string_view name, std::string_view value) {
+  const std::string_view payload = key.meta().payload;
+  for (Decoder in(payload); !in.at_end();) {
+    const bool found = in.bytes() == name;
+    const size_t head_bytes = payload.size() - in.remaining();
+    (void)in.bytes();
+    if (!found) continue;
+    if (!in.ok() || head_bytes + written_bytes(value) + in.remaining() > limits.packed_bytes_max) return false;
+    std::string& row = value_scratch();
+    append_meta_header(row, Encoding::kInlineHash, key.meta().expire_ms);
+    put_raw(row, payload.substr(0, head_bytes));
+    put_bytes(row, value);
+    put_raw(row, in.rest());
+    key.put_meta(row);
+    return true;
   }
-  return bytes <= kInlinePayloadBytesMax;
+  return false;
 }
 
 void put_inline(KeyAccess& key, const Fields& fields, uint64_t expire_ms) {
@@ -166,6 +184,8 @@ Answered find_text(EvalContext& ctx, KeyAccess& key, std::string_view name, std:
 
 Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
   if (key.exploded()) return set_exploded(ctx, key, pairs, added, how);
+  added = 0;
+  if (pairs.size() == 2 && !how.explode && replace_inline_value(ctx.rows, key, pairs[0], pairs[1])) return std::nullopt;
   Fields& fields = fields_scratch();
   if (const Answered answered = inline_fields(ctx, key, fields)) return answered;
   const size_t before = fields.size();
@@ -176,7 +196,7 @@ Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added
   }
   added = static_cast<int64_t>(fields.size() - before);
   const uint64_t expire_ms = key.meta().expire_ms;
-  if (!how.explode && fits_inline(fields)) {
+  if (!how.explode && fits_inline(ctx.rows, fields)) {
     put_inline(key, fields, expire_ms);
     return std::nullopt;
   }

@@ -225,7 +225,9 @@ void List::cut(End end, uint64_t count) {
                       survivor);
   }
   rows_.discard_passed(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
-  if (large_elements_ || !rows_.exploded()) {
+  // Removed elements otherwise stay on disk until their whole block is dead. In a short list, such as a capped one,
+  // they would take many times the space of the live ones.
+  if (large_elements_ || size() - count < kBlockSize) {
     const uint64_t block = block_start(1, survivor);
     for (uint64_t at = std::max(from, block); at < std::min(to, block + kBlockSize); ++at)
       rows_.remove(position_row(at));

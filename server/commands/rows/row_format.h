@@ -56,10 +56,9 @@ inline constexpr uint8_t kHasLongValues = 2;  // an exploded hash that had a lon
 inline constexpr uint8_t kVersioned = 4;
 inline constexpr uint64_t kDeletedAtMs = 1;  // its expiry, if the key is deleted
 
-// A hash is kept inline up to these; it never becomes inline again.
+// A hash is kept inline up to so many fields and RowLimits::packed_bytes_max; it never becomes inline again.
 inline constexpr size_t kInlineFieldsMax = 128;
-inline constexpr size_t kInlineItemBytesMax = 64;       // The limit on each field name and each value.
-inline constexpr size_t kInlinePayloadBytesMax = 2048;  // encoded
+inline constexpr size_t kInlineItemBytesMax = 64;  // Redis gives up its compact encodings for a longer item.
 inline constexpr size_t kStringBytesMax = 32 * 1024 * 1024;
 
 constexpr ValueType type_of(Encoding encoding) {

@@ -10,6 +10,7 @@ namespace cairn::server {
 namespace {
 
 void save_set(Collection& set, std::string_view event) {
+  pack_if_small(set);
   set.save();
   set.announce(event);
 }
@@ -82,14 +83,14 @@ void run_scard(Call& call) {
 
 void run_sismember(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
-  if (set.usable()) call.count(set.get(member_row(call.argv[2])).has_value());
+  if (set.usable()) call.count(find_member(set, call.argv[2]).has_value());
 }
 
 void run_smismember(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   call.reply.array(call.argv.size() - 2);
-  for (const std::string_view member : call.argv.subspan(2)) call.count(set.get(member_row(member)).has_value());
+  for (const std::string_view member : call.argv.subspan(2)) call.count(find_member(set, member).has_value());
 }
 
 void run_smembers(Call& call) {
@@ -102,7 +103,7 @@ void run_smove(Call& call) {
   const std::string_view member = call.argv[3];
   if (!from.exists()) return call.count(0);
   if (!from.usable() || !to.usable()) return;
-  if (call.argv[1] == call.argv[2]) return call.count(from.get(member_row(member)).has_value());
+  if (call.argv[1] == call.argv[2]) return call.count(find_member(from, member).has_value());
   if (!set_membership(from, member, false)) return call.count(0);
   save_set(from, "srem");
   if (set_membership(to, member, true)) save_set(to, "sadd");

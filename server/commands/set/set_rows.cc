@@ -23,15 +23,31 @@ void put_member(Collection& set, std::string_view row, std::string_view member, 
   set.put(place_row(place), member);
 }
 
-void add_member(Collection& set, std::string_view row, std::string_view member) {
-  put_member(set, row, member, set.count++);
+void count_new_member(Collection& set, std::string_view member) {
+  ++set.count;
   int64_t number = 0;
   set.outgrown = set.outgrown || set.count > kIntegerSetMax || !parse_integer(member, number);
 }
 
-// The last member moves into its place.
+void add_member(Collection& set, std::string_view row, std::string_view member) {
+  put_member(set, row, member, set.count);
+  count_new_member(set, member);
+}
+
+// If the member does not fit, all members move into rows.
+void add_packed_member(Collection& set, size_t index, std::string_view member) {
+  set.call().spend(WorkBudget::kRow / 2);
+  if (set.packed()->insert(index, member, set.call().ctx.rows.packed_bytes_max)) return count_new_member(set, member);
+  const PackedItems members = set.unpack();
+  for (size_t i = 0; i < members.size(); ++i) add_member(set, member_row(members[i]), members[i]);
+  add_member(set, member_row(member), member);
+}
+
+// Among rows, the last member moves into its place.
 void remove_member(Collection& set, std::string_view member, uint64_t place) {
-  if (place != --set.count) {
+  --set.count;
+  if (PackedItems* members = set.packed()) return members->erase(place);
+  if (place != set.count) {
     const std::string last = member_at(set, set.count);
     put_member(set, member_row(last), last, place);
   }
@@ -63,6 +79,12 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
 }  // namespace
 
 bool set_membership(Collection& set, std::string_view member, bool wanted) {
+  if (const PackedItems* members = set.packed()) {
+    const size_t index = packed_index(*members, Encoding::kSet, member);
+    if ((index < members->size() && (*members)[index] == member) == wanted) return false;
+    wanted ? add_packed_member(set, index, member) : remove_member(set, member, index);
+    return true;
+  }
   const std::string row = member_row(member);
   const auto place = set.get(row);
   if (place.has_value() == wanted) return false;
@@ -72,10 +94,12 @@ bool set_membership(Collection& set, std::string_view member, bool wanted) {
 
 void fill_set(Collection& set, std::span<const std::string> members) {
   set.reserve(members.size());
-  for (const std::string& member : members) add_member(set, member_row(member), member);
+  for (const std::string& member : members)
+    set.packed() != nullptr ? void(set_membership(set, member, true)) : add_member(set, member_row(member), member);
 }
 
 std::string member_at(Collection& set, uint64_t place) {
+  if (const PackedItems* members = set.packed()) return std::string((*members)[place]);
   const auto member = set.get(place_row(place));
   if (!member) set.call().refuse(kCorruptRow);
   return std::string(member.value_or(""));
@@ -92,6 +116,13 @@ void pop_members(Collection& set, uint64_t count, const std::function<void(std::
 }
 
 void visit_set(Collection& set, const std::function<bool(std::string_view)>& visit) {
+  if (const PackedItems* members = set.packed()) {
+    if (!set.call().spend(set.count)) return;
+    for (size_t i = 0; i < members->size(); ++i) {
+      if (!visit((*members)[i])) break;
+    }
+    return;
+  }
   std::set<int64_t> numbers;
   visit_members(set, [&](std::string_view member, std::string_view) {
     int64_t number = 0;

@@ -1,5 +1,5 @@
-// A set as rows (docs/internals/formats/collections.md). Its members are numbered from 0 without gaps, so picking a
-// random one takes one lookup.
+// A set, packed or as rows (docs/internals/formats/collections.md). Its members are numbered from 0 without gaps, so
+// picking a random one takes one lookup.
 #pragma once
 
 #include "server/commands/collection/members.h"

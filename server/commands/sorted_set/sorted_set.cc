@@ -57,7 +57,7 @@ void answer_rank(Call& call, End from) {
   if (!set.usable()) return;
   const auto score = set.score(call.argv[2]);
   if (!score) return scored ? call.reply.null_array() : call.reply.null();
-  const uint64_t rank = set.order.rank(order_key(*score, call.argv[2]));
+  const uint64_t rank = set.rank(order_key(*score, call.argv[2]));
   if (scored) call.reply.array(2);
   call.count(from == End::kLow ? rank : set.size() - 1 - rank);
   if (scored) write_score(call.reply, *score);
@@ -68,7 +68,7 @@ std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
   const uint64_t count = std::min(static_cast<uint64_t>(wanted), set.size());
   if (count == 0) return {};
   std::vector<std::string> popped;
-  set.order.walk({.from = end, .expected = count}, [&](std::string_view key) {
+  set.walk({.from = end, .expected = count}, [&](std::string_view key) {
     popped.emplace_back(key);
     return popped.size() < count && set.rows.call().hold(key.size());
   });
@@ -151,12 +151,11 @@ void run_zrandmember(Call& call) {
   const std::vector<uint64_t> ranks = random_places(set.rows, count);
   if (counted) call.reply.array(scored_items(ranks.size(), scores));
   if (ranks.size() * WorkBudget::kSeek < set.size()) {
-    for (const uint64_t rank : ranks) write_scored(call, set.order.key_at(rank), scores);
+    for (const uint64_t rank : ranks) write_scored(call, set.key_at(rank), scores);
     return;
   }
   std::vector<std::string> all;
-  set.order.walk({.expected = set.size()},
-                 [&](std::string_view key) { return call.hold(all.emplace_back(key).size()); });
+  set.walk({.expected = set.size()}, [&](std::string_view key) { return call.hold(all.emplace_back(key).size()); });
   for (size_t i = 0; i < ranks.size() && call.ok(); ++i) write_scored(call, all[ranks[i]], scores);
 }
 

@@ -56,7 +56,7 @@ std::string searched_bound(SortedSet& set, std::string_view text, End end) {
   std::string bound(CountedTree::kAboveAll);
   for (uint64_t low = 0, high = set.size(); low < high && set.rows.call().ok();) {
     const uint64_t middle = low + (high - low) / 2;
-    std::string key = set.order.key_at(middle);
+    std::string key = set.key_at(middle);
     if (precedes(member_of(key), text, end)) {
       low = middle + 1;
     } else {
@@ -109,7 +109,7 @@ bool parse_range_query(Call& call, RangeQuery& query) {
 }
 
 bool has_one_score(SortedSet& set) {
-  return set.size() < 2 || score_of(set.order.key_at(0)) == score_of(set.order.key_at(set.size() - 1));
+  return set.size() < 2 || score_of(set.key_at(0)) == score_of(set.key_at(set.size() - 1));
 }
 
 // A range by member has a meaning only if the order of the names is that of the set.
@@ -118,7 +118,7 @@ Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kRank || set.size() == 0) return {"", std::string(CountedTree::kAboveAll)};
   if (!has_one_score(set))
     return {searched_bound(set, query.min, End::kLow), searched_bound(set, query.max, End::kHigh)};
-  const double score = score_of(set.order.key_at(0));
+  const double score = score_of(set.key_at(0));
   return {member_bound(query.min, End::kLow, score), member_bound(query.max, End::kHigh, score)};
 }
 
@@ -126,7 +126,7 @@ Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kRank) return slice_of(query.start, query.stop, set.size());
   const Interval keys = keys_of_query(set, query);
   if (keys.from >= keys.to) return {};
-  const uint64_t first = set.order.rank(keys.from), behind = set.order.rank(keys.to);
+  const uint64_t first = set.rank(keys.from), behind = set.rank(keys.to);
   return set.rows.call().ok() ? Slice{first, behind - first} : Slice();
 }
 
@@ -143,8 +143,8 @@ void visit_range(SortedSet& set, const RangeQuery& query, const auto& visit) {
   if (slice.count == 0) return;
   const Interval keys = keys_of_query(set, query);
   if (!set.rows.call().ok()) return;
-  set.order.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
-                 [&](std::string_view key) { return is_stray(key, query) || (visit(key) && --slice.count > 0); });
+  set.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
+           [&](std::string_view key) { return is_stray(key, query) || (visit(key) && --slice.count > 0); });
 }
 
 std::vector<std::string> collect_range(SortedSet& set, const RangeQuery& query) {

@@ -84,8 +84,7 @@ void store_scored(Call& call, std::string_view key, const std::vector<std::strin
   const Asking asking(call.ctx, false);
   SortedSet target(call, key);
   if (!call.ok() || !call.expect(3 * WorkBudget::kRow * order_keys.size())) return;
-  target.rows.drop();
-  target.order.clear();
+  target.clear();
   target.rows.reserve(order_keys.size());
   for (const std::string& entry : order_keys) target.set(member_of(entry), std::nullopt, score_of(entry));
   target.save();
@@ -94,36 +93,89 @@ void store_scored(Call& call, std::string_view key, const std::vector<std::strin
 }
 
 std::optional<double> SortedSet::score(std::string_view member) {
-  return rows.get(member_row(member)).transform(score_of);
+  return find_member(rows, member).transform(score_of);
+}
+
+uint64_t SortedSet::rank(std::string_view key) {
+  const PackedItems* items = rows.packed();
+  return items != nullptr ? packed_index(*items, Encoding::kSortedSet, key) : order_.rank(key);
+}
+
+std::string SortedSet::key_at(uint64_t rank) {
+  const PackedItems* items = rows.packed();
+  return items != nullptr ? std::string((*items)[rank]) : order_.key_at(rank);
+}
+
+void SortedSet::walk(CountedTree::Walk how, const CountedTree::Visit& visit) {
+  const PackedItems* items = rows.packed();
+  if (items == nullptr) return order_.walk(how, visit);
+  const uint64_t low = rank(how.low), high = std::max(low, rank(how.high));
+  for (uint64_t i = how.skipped; i < high - low; ++i) {
+    if (!rows.call().spend(1) || !visit((*items)[how.from == End::kLow ? low + i : high - 1 - i])) break;
+  }
+}
+
+void SortedSet::clear() {
+  rows.drop();
+  order_.clear();
+}
+
+void SortedSet::add_rows(std::string key) {
+  rows.put(member_row(member_of(key)), std::string_view(key).substr(0, sizeof(double)));
+  order_.toggle(std::move(key));
+  ++rows.count;
+}
+
+void SortedSet::erase_packed(std::string_view key) {
+  const uint64_t index = rank(key);
+  index < rows.packed()->size() ? rows.packed()->erase(index) : rows.call().refuse(kCorruptRow);
 }
 
 void SortedSet::set(std::string_view member, std::optional<double> before, double score) {
-  before ? order.toggle(order_key(*before, member)) : void(++rows.count);
-  order.toggle(order_key(score, member));
-  rows.put(member_row(member), order_key(score));
+  PackedItems* const items = rows.packed();
+  if (before) {
+    items != nullptr ? erase_packed(order_key(*before, member)) : order_.toggle(order_key(*before, member));
+    --rows.count;
+  }
+  std::string key = order_key(score, member);
+  if (items == nullptr) {
+    add_rows(std::move(key));
+  } else if (items->insert(rank(key), key, rows.call().ctx.rows.packed_bytes_max)) {
+    rows.call().spend(WorkBudget::kRow / 2);
+    ++rows.count;
+  } else {
+    const PackedItems earlier = rows.unpack();
+    for (size_t i = 0; i < earlier.size(); ++i) add_rows(std::string(earlier[i]));
+    add_rows(std::move(key));
+  }
   rows.outgrown = rows.outgrown || size() > kInlineFieldsMax || member.size() > kInlineItemBytesMax;
 }
 
 void SortedSet::erase(std::span<const std::string> order_keys) {
-  if (order_keys.size() == size()) {
-    order.clear();
-    return rows.drop();
-  }
+  if (order_keys.size() == size()) return clear();
   for (const std::string& key : order_keys) {
-    rows.remove(member_row(member_of(key)));
-    order.toggle(key);
+    if (rows.packed() != nullptr) {
+      erase_packed(key);
+    } else {
+      rows.remove(member_row(member_of(key)));
+      order_.toggle(key);
+    }
   }
   rows.count -= order_keys.size();
 }
 
 void SortedSet::collect(Slice ranks, std::vector<std::string>& order_keys) {
   if (ranks.count == 0) return;
-  order.walk({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
+  walk({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
     return rows.call().hold(order_keys.emplace_back(key).size()) && --ranks.count > 0;
   });
 }
 
 void SortedSet::erase_ranks(Slice ranks) {
+  if (PackedItems* items = rows.packed()) {
+    rows.count -= ranks.count;
+    return items->erase(ranks.first, ranks.count);
+  }
   Call& call = rows.call();
   const uint64_t staying = size() - ranks.count, behind = ranks.first + ranks.count;
   if (!call.expect(WorkBudget::kRow * std::min(staying, ranks.count))) return;
@@ -137,16 +189,18 @@ void SortedSet::erase_ranks(Slice ranks) {
   collect({behind, size() - behind}, keys);
   if (!call.ok()) return;
   rows.start_over();
-  order.clear();
+  order_.clear();
   rows.reserve(staying);
   for (const std::string& key : keys) set(member_of(key), std::nullopt, score_of(key));
 }
 
 void SortedSet::save() {
-  if (size() > 0) order.write();
-  if (size() > 0 && order.shape().keys != size()) rows.call().refuse(kCorruptRow);
+  pack_if_small(rows);
+  if (rows.packed() != nullptr) return rows.save();
+  if (size() > 0) order_.write();
+  if (size() > 0 && order_.shape().keys != size()) rows.call().refuse(kCorruptRow);
   rows.may_keep_meta_row = true;
-  rows.save(std::string(1, static_cast<char>(order.shape().height)));
+  rows.save(std::string(1, static_cast<char>(order_.shape().height)));
 }
 
 void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members) {

@@ -1,4 +1,4 @@
-// A sorted set as rows: by member, and by score with ranks (docs/internals/formats/collections.md).
+// A sorted set, packed or as rows: by member, and by score with ranks (docs/internals/formats/collections.md).
 #pragma once
 
 #include <optional>
@@ -12,7 +12,9 @@ namespace cairn::server {
 // An order key is a score and a member. Its bytes sort as the set does.
 std::string order_key(double score, std::string_view member = {});
 double score_of(std::string_view order_key);
-inline std::string_view member_of(std::string_view order_key) { return order_key.substr(sizeof(double)); }
+inline std::string_view member_of(std::string_view order_key) {
+  return order_key.substr(std::min(sizeof(double), order_key.size()));
+}
 
 // False: the text is NaN, beyond a double, or no number.
 bool parse_score(std::string_view text, double& score);
@@ -32,12 +34,18 @@ void store_scored(Call& call, std::string_view key, const std::vector<std::strin
 class SortedSet {
  public:
   SortedSet(Call& call, std::string_view key)
-      : rows(call, key, Encoding::kSortedSet), order(rows, {}, {rows.count, Decoder(rows.header()).u8()}) {}
+      : rows(call, key, Encoding::kSortedSet),
+        order_(rows, {}, {rows.packed() != nullptr ? 0 : rows.count, Decoder(rows.header()).u8()}) {}
 
   bool usable() { return rows.usable(); }
   uint64_t size() const { return rows.count; }
   std::optional<double> score(std::string_view member);
+  // These three take and give order keys, as the functions of CountedTree do. Call them before any change.
+  uint64_t rank(std::string_view key);
+  std::string key_at(uint64_t rank);
+  void walk(CountedTree::Walk how, const CountedTree::Visit& visit);
 
+  void clear();  // Deletes the key, of any type.
   void set(std::string_view member, std::optional<double> before, double score);
   void erase(std::span<const std::string> order_keys);
   // Erases the members of these ranks. The work grows with the members that go or with those that stay, whichever are
@@ -52,7 +60,12 @@ class SortedSet {
   }
 
   Collection rows;
-  CountedTree order;
+
+ private:
+  void add_rows(std::string key);
+  void erase_packed(std::string_view key);
+
+  CountedTree order_;  // It is empty while the set is packed.
 };
 
 // The options of ZADD and GEOADD.

@@ -42,7 +42,7 @@ class Generator:
                b"abc", b"", b"01", b"#1", b"1.0", b"5000", b"7", b"8"]
     TYPES = [b"u1", b"i1", b"u8", b"i8", b"i5", b"u31", b"i32", b"u63", b"i63", b"i64", b"u64", b"i65", b"u0", b"i0", b"x8", b"8",
              b"I8", b"i", b"", b"u08", b"u-1"]
-    FIELDS = [b"", b"f", b"f1", b"f2", b"f3", b"\x00bin\r\n\xff", b"g" * 64, b"g" * 65]
+    FIELDS = [b"", b"f", b"f1", b"f2", b"f3", b"\x00bin\r\n\xff", b"g" * 64, b"g" * 65, b"g" * 4090]
 
     def __init__(self, rng):
         self.rng = rng

@@ -13,7 +13,7 @@ from harness.runner import Runner
 from harness.typed_resp import Client
 
 LATER_REDIS = os.environ.get("REDIS_8")
-SIZES = (4, 40, 600, 7000)
+SIZES = (4, 40, 250, 600, 7000)  # With 250 and 600, collections cross the limits up to which they are packed into one row.
 
 
 def compare(workspace, family, rounds):
@@ -24,7 +24,7 @@ def compare(workspace, family, rounds):
         for seed in range(rounds * len(SIZES)):
             size = SIZES[seed % len(SIZES)]
             grammar = Grammar(random.Random(seed), family, size)
-            proto = 2 + (seed + seed // len(SIZES)) % 2
+            proto = 2 + seed % 2
             Comparison(cluster.ports()[0], port, proto).run([["FLUSHALL"]] + grammar.filling())
             if size == SIZES[-1]:  # the rows then come from disk
                 cluster.kill()

@@ -255,7 +255,7 @@ def fields(workspace):
 
 def expiry(workspace):
     cluster = Cluster(workspace.path, 3, SMALL_CACHES).start()
-    kinds = [["SET", "x" * 200], ["HSET", "f", "x" * 200], ["RPUSH", *["x" * 100] * 20], ["ZADD", "1", "x"]]
+    kinds = [["SET", "x" * 200], ["HSET", "f", "x" * 5000], ["RPUSH", *["x" * 100] * 20], ["ZADD", "1", "x"]]
     for name, seconds in (("memory", 0.3), ("disk", 1), ("restart", 10)):
         keys = {"%s%d" % (name, i): kinds[i % len(kinds)] for i in range(400)}
         server, due = listen(cluster, "Ex"), time.time() + seconds

@@ -38,7 +38,7 @@ JSON.STRAPPEND K $ "v" | JSON.ARRAPPEND K $ 1 | JSON.ARRINSERT K $ 0 1 | JSON.AR
 OF_LARGE = "RENAME K O | RENAME STRANGER K | COPY K FREE | RESTORE K 0 DUMP REPLACE | DEL K O | HSET K t new"
 ELSEWHERE = {"flushall", "flushdb", "move", "swapdb", "function"}  # `flush` and `databases` below; functions are no keys
 SOURCES = {":string": ["SET", "v"], ":set": ["SADD", 1, 2], ":zset": ["ZADD", 1, "m"], ":geo": ["GEOADD", 1, 1, "m"], ":list": ["RPUSH", "v"]}
-FILLERS = {"inline": {"filler": "short"}, "exploded": {"filler": "long " * 20}, "large": {"f%d" % i: "v" * 100 for i in range(5000)}}
+FILLERS = {"inline": {"filler": "short"}, "exploded": {"filler": "long " * 900}, "large": {"f%d" % i: "v" * 100 for i in range(5000)}}
 SCRIPT = "return redis.call(unpack(ARGV))"
 
 

@@ -20,6 +20,7 @@ server::NodeOptions Cluster::quiet_options() {
   options.scrub_interval = 0;
   options.reserve_bytes = 0;
   options.replica.checks_declared_keys = true;
+  options.replica.packed_bytes_max = 64;
   options.log.first_segment_bytes = 64 << 10;
   options.log.segment_bytes = 1 << 20;
   options.link.heartbeat = 50 * kMillisecond;  // fewer heartbeats take less time to simulate

@@ -11,6 +11,13 @@ namespace {
 constexpr uint32_t kOwnNumber = 20;
 constexpr std::string_view kOwnPrefix = "r:";
 
+// Both clusters get the same limit, because a packed collection lists its members in another order than rows do.
+server::NodeOptions with_packing(uint64_t seed, server::NodeOptions options) {
+  constexpr std::array<uint32_t, 3> kLimits{64, 300, server::RowLimits().packed_bytes_max};
+  options.replica.packed_bytes_max = kLimits.at(seed % kLimits.size());
+  return options;
+}
+
 server::NodeOptions plain_options() {
   server::NodeOptions options = Cluster::quiet_options();
   options.whole = true;
@@ -27,8 +34,8 @@ Stage::Stage(uint64_t seed, const Choices& life, bool verbose)
               : in_default()             ? 1
                                          : kOwnNumber),
       commands_(random_, setting()),
-      subject_(random_.next(), subject_options(), {"east", "west", "east", "west"}, verbose),
-      plain_(seed, plain_options(), {""}, false) {}
+      subject_(random_.next(), with_packing(seed, subject_options()), {"east", "west", "east", "west"}, verbose),
+      plain_(seed, with_packing(seed, plain_options()), {""}, false) {}
 
 CommandDraw::Setting Stage::setting() const {
   return {fmt::format("{}{}", by_rule() ? kOwnPrefix : "", own_mark()),

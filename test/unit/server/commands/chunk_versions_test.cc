@@ -32,7 +32,7 @@ TEST_CASE("a hash whose long fields have versions above the counter of its range
   test::SessionHarness h;
   test::MemoryRows& rows = h.sink.rows;
   rows.cold = GENERATE(false, true);
-  rows.whole_max = 100;
+  rows.whole_max = rows.packed_bytes_max = 100;
   const std::string first(200, '1');
   const std::string second(200, '2');
   const std::string added(300, 'a');
@@ -46,7 +46,7 @@ TEST_CASE("a hash whose long fields have versions above the counter of its range
 TEST_CASE("a range without marks does not take over the versions of a range with marks") {
   test::SessionHarness h;
   test::MemoryRows& rows = h.sink.rows;
-  rows.whole_max = 100;
+  rows.whole_max = rows.packed_bytes_max = 100;
   const std::string value(200, 'v');
   REQUIRE(h({"HSET", "h", "low", value}) == ":1\r\n");
   rows.set_version_counter(kMarkedVersions);

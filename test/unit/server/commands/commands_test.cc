@@ -168,7 +168,7 @@ TEST_CASE("a small hash is one row, in order of insertion") {
   CHECK(h({"HGET", "h", "x"}) == "_\r\n");
 }
 
-TEST_CASE("a hash explodes by fields, by item and by bytes, and never shrinks back") {
+TEST_CASE("a hash explodes by fields and by bytes, and never shrinks back") {
   SessionHarness h;
   fill_hash(h, "fields", 128);
   CHECK(rows_of(h) == 1);
@@ -187,18 +187,20 @@ TEST_CASE("a hash explodes by fields, by item and by bytes, and never shrinks ba
   CHECK(h({"HDEL", "fields", "f127", "more", "f500", "again", "again"}) == ":4\r\n");
   CHECK(rows_of(h) == 0);
 
-  h({"HSET", "value", "a", std::string(64, 'x')});
+  h({"HSET", "value", "a", "", "b", "v"});
+  h({"HSET", "value", "a", std::string(4088, 'x')});
   CHECK(rows_of(h) == 1);
-  h({"HSET", "value", "b", std::string(65, 'x')});
+  h({"HSET", "value", "a", std::string(4089, 'x')});
   CHECK(rows_of(h) == 1 + 2);
+  CHECK(h({"HGET", "value", "b"}) == bulk("v"));
   CHECK(h({"UNLINK", "value"}) == ":1\r\n");
-  h({"HSET", "field", std::string(65, 'x'), ""});
+  h({"HSET", "field", std::string(4094, 'x'), ""});
   CHECK(rows_of(h) == 2);
   CHECK(h({"DEL", "field"}) == ":1\r\n");
-  for (int i = 0; i < 16; ++i) h({"HSET", "bytes", "field" + std::to_string(100 + i), std::string(64, 'x')});
+  for (int i = 0; i < 55; ++i) h({"HSET", "bytes", "field" + std::to_string(100 + i), std::string(64, 'x')});
   CHECK(rows_of(h) == 1);
-  for (int i = 16; i < 30; ++i) h({"HSET", "bytes", "field" + std::to_string(100 + i), std::string(64, 'x')});
-  CHECK(rows_of(h) == 31);
+  for (int i = 55; i < 60; ++i) h({"HSET", "bytes", "field" + std::to_string(100 + i), std::string(64, 'x')});
+  CHECK(rows_of(h) == 61);
   CHECK(h({"DEL", "bytes"}) == ":1\r\n");
   CHECK(rows_of(h) == 0);
 
@@ -251,8 +253,8 @@ TEST_CASE("a new life of an exploded hash sees nothing of the old one") {
   SessionHarness h;
   fill_hash(h, "h", 200);
   h({"DEL", "h"});
-  h({"HSET", "h", "big", std::string(100, 'x')});
-  CHECK(h({"HGETALL", "h"}) == "*2\r\n" + bulk("big") + bulk(std::string(100, 'x')));
+  h({"HSET", "h", "big", std::string(5000, 'x')});
+  CHECK(h({"HGETALL", "h"}) == "*2\r\n" + bulk("big") + bulk(std::string(5000, 'x')));
   CHECK(h({"HGET", "h", "f1"}) == kNil);
 }
 
@@ -447,7 +449,7 @@ TEST_CASE("meta rows have the documented bytes") {
         "0176"
         "026767"
         "00");
-  h({"HSET", "a", "big", std::string(65, 'x')});
+  h({"HSET", "a", "big", std::string(5000, 'x')});
   const auto& rows = h.sink.rows.rows();
   const auto meta =
       std::find_if(rows.begin(), rows.end(), [](const auto& row) { return sharding::is_meta_row(row.first); });

@@ -246,7 +246,7 @@ TEST_CASE("SWAPDB has nothing to swap") {
 
 TEST_CASE("HSCAN of long values brings about a MiB with each call, and every field") {
   SessionHarness h;
-  h.sink.rows.whole_max = 1000;
+  h.sink.rows.whole_max = h.sink.rows.packed_bytes_max = 1000;
   h.sink.rows.chunk_bytes = 65536;
   std::set<std::string> names;
   for (int i = 0; i < 20; ++i) {

@@ -78,6 +78,7 @@ TEST_CASE("a transaction that makes a large hash and then gives it a long value 
   test::QuietRange range([](size_t, NodeOptions& options) {
     options.whole = true;
     options.replica.whole_bytes_max = 100;
+    options.replica.packed_bytes_max = 64;
   });
   Session& session = range.client(range.leader());
   const std::string exploding(70, 'x'), chunked(700, 'y');

@@ -27,7 +27,7 @@ NodeOptions small_chunks(const std::string& name) {
   options.bootstrap = name == "one";
   if (!options.bootstrap) options.join = {"one:7379"};
   options.redirect = RedirectMode::kNever;
-  options.replica.whole_bytes_max = 64;
+  options.replica.whole_bytes_max = options.replica.packed_bytes_max = 64;
   options.replica.chunk_bytes = 16;
   return options;
 }

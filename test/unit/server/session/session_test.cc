@@ -557,7 +557,7 @@ TEST_CASE("input read in place equals input given") {
 TEST_CASE("FLUSHALL and DBSIZE") {
   SessionHarness h;
   h({"SET", "a", "1"});
-  h({"HSET", "h", "f", std::string(100, 'x')});
+  h({"HSET", "h", "f", std::string(5000, 'x')});
   CHECK(h({"DBSIZE"}) == ":2\r\n");
   CHECK(h({"FLUSHALL", "x"}) == "-ERR syntax error\r\n");
   CHECK(h({"FLUSHDB", "async"}) == kOk);
