@@ -339,6 +339,7 @@ bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, co
   if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
   holder->lease_end =
       std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
+  if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
   if (!step.keys.empty())
     replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});

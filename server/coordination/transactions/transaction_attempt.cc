@@ -170,6 +170,7 @@ void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t 
   if (std::exchange(asked.lists, false)) request.keys = evaluation().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
   std::vector<std::string_view> keys;
+  keys.reserve(key_count);
   for (const Key* key : lacking) {
     if (key->locked) continue;
     keys.emplace_back(key->name);

@@ -25,7 +25,8 @@ namespace {
 
 constexpr size_t kGroupMax = 128;
 constexpr size_t kBytesInGroupMax = 128U << 10;       // of one command
-constexpr size_t kClaimsMax = 32;                     // of one command
+constexpr size_t kClaimsMax = 128;                    // of one command
+constexpr size_t kFewKeysMax = 32;                    // of one command
 constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
 constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
 constexpr Duration kPauseMax = 20 * kMillisecond;
@@ -43,6 +44,12 @@ void for_each_key(const OwnedCommand& command, Fn fn) {
   std::vector<std::string_view> argv;
   const CommandCall call = command.call(argv);
   for_each_key(*call.spec, call.argv, fn);
+}
+
+bool has_many_keys(const OwnedCommand& command) {
+  size_t count = 0;
+  for_each_key(command, [&](std::string_view /*key*/) { ++count; });
+  return count > kFewKeysMax;
 }
 
 // It looks at no text of a string.
@@ -185,6 +192,8 @@ void TransactionCoordinator::run(std::vector<Member> members) {
   }
   if (leading != nullptr) {
     member.held_up = loop_.now();
+    // Later commands are likely to share one of so many keys. If they started alone, they would collide with this one.
+    if (has_many_keys(member.command)) claim_keys(*leading, member.command);
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
   }
@@ -194,17 +203,18 @@ void TransactionCoordinator::run(std::vector<Member> members) {
 TransactionCoordinator::Group& TransactionCoordinator::add_group(std::vector<Member> members, bool claims) {
   const uint64_t number = ++last_number_;
   Group& group = groups_[number] = {.number = number, .members = std::move(members), .began = loop_.now()};
-  for (size_t i = 0; claims && i < group.members.size(); ++i) {
-    const OwnedCommand& command = group.members[i].command;
-    size_t left = kClaimsMax;
-    for_each_key(command, [&](std::string_view key) {
-      if (left == 0) return;
-      --left;
-      const auto [claim, fresh] = claims_.try_emplace({command.place().keyspace, std::string(key)}, number);
-      if (fresh) group.claimed.push_back(claim->first);
-    });
-  }
+  for (size_t i = 0; claims && i < group.members.size(); ++i) claim_keys(group, group.members[i].command);
   return group;
+}
+
+void TransactionCoordinator::claim_keys(Group& group, const OwnedCommand& command) {
+  size_t left = kClaimsMax;
+  for_each_key(command, [&](std::string_view key) {
+    if (left == 0) return;
+    --left;
+    const auto [claim, fresh] = claims_.try_emplace({command.place().keyspace, std::string(key)}, group.number);
+    if (fresh) group.claimed.push_back(claim->first);
+  });
 }
 
 void TransactionCoordinator::release_followers(Group& group) {
@@ -214,7 +224,9 @@ void TransactionCoordinator::release_followers(Group& group) {
   const auto rest = followers.begin() + static_cast<ptrdiff_t>(std::min(followers.size(), kGroupMax));
   Group& next = add_group({std::make_move_iterator(followers.begin()), std::make_move_iterator(rest)}, true);
   next.followers.assign(std::make_move_iterator(rest), std::make_move_iterator(followers.end()));
-  next.in_order = true;
+  // Other nodes probably want the hot key too, so the group waits in line for it at once. That takes a round trip for
+  // each range. Commands with many keys overlap by chance instead, and first try all their ranges together.
+  next.in_order = !has_many_keys(next.members.front().command);
   start_later(next, 0);
 }
 

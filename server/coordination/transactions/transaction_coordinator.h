@@ -84,6 +84,7 @@ class TransactionCoordinator : DataPlanePart {
   bool may_join_others(const Member& member) const;
   bool is_wanted(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
+  void claim_keys(Group& group, const OwnedCommand& command);
   void start_later(const Group& group, Duration delay);
   void start(uint64_t number);
   void add_all_ranges(Group& group, KeyspaceId keyspace) const;

@@ -126,9 +126,8 @@ Key& TransactionReadCache::want(std::string_view name) {
 
 // No prefix of a key begins with that of another one.
 Key* TransactionReadCache::find(std::string_view row_key) {
-  const auto behind = keys_.upper_bound(row_key);
-  return behind != keys_.begin() && row_key.starts_with(std::prev(behind)->first) ? &std::prev(behind)->second
-                                                                                  : nullptr;
+  auto at = keys_.upper_bound(row_key);
+  return at != keys_.begin() && row_key.starts_with((--at)->first) ? &at->second : nullptr;
 }
 
 Key* TransactionReadCache::key_of(std::string_view row_key) {
@@ -234,8 +233,10 @@ bool TransactionReadCache::has_new_key_due(uint64_t after_ms, uint64_t until_ms)
 }
 
 void TransactionReadCache::ask_for(std::span<Key* const> keys, RowRequest& request) const {
+  request.rows.reserve(keys.size());
   for (const Key* key : keys) {
-    if (!key->has_meta && request.rows.size() < rows_at_once_) request.rows.push_back(std::string(key->prefix) + kMeta);
+    if (!key->has_meta && request.rows.size() < rows_at_once_)
+      key->prefix.copy(request.rows.emplace_back(key->prefix.size() + 1, kMeta).data(), key->prefix.size());
     if (key->all.end.complete) continue;
     for (auto row = key->wanted_rows.begin(); row != key->wanted_rows.end() && request.rows.size() < rows_at_once_;
          ++row)

@@ -9,6 +9,7 @@
 #include "server/call/transaction_steps.h"
 #include "server/coordination/transactions/key_listing.h"
 #include "server/replica/evaluation/committed_rows.h"
+#include "storage/rows/key_head.h"
 
 namespace cairn::server {
 
@@ -54,8 +55,15 @@ class TransactionReadCache {
     std::map<std::string, WantedPage> wanted_pages = {};
     uint64_t wanted_bytes = 0;  // So many bytes are to be read ahead into `all`.
   };
+  // Orders row keys by their bytes. The first eight contain the slot, so they decide most comparisons.
+  struct RowKeyLess {
+    using is_transparent = void;
+    [[gnu::always_inline]] bool operator()(std::string_view a, std::string_view b) const {
+      return storage::compare_keys(a, b) < 0;
+    }
+  };
   // The map's key is Key::prefix, so the keys are in the order of their ranges.
-  using Keys = std::map<std::string, Key, std::less<>>;
+  using Keys = std::map<std::string, Key, RowKeyLess>;
 
   TransactionReadCache(KeyspaceId keyspace, uint32_t rows_max);  // `rows_max` is ReplicaOptions::origin_rows_max.
 

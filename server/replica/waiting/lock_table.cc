@@ -13,6 +13,7 @@ LockTable::Holder* LockTable::find(std::string_view id) {
 
 const LockTable::Holder* LockTable::in_the_way(std::string_view key, bool reads, const Holder* asking) const {
   if (whole_ != nullptr) return whole_ == asking ? nullptr : whole_;
+  if (reads && shared_ == holders_.size()) return nullptr;
   const auto found = by_key_.find(key);
   if (found == by_key_.end()) return nullptr;
   for (const Holder* holder : found->second) {
@@ -37,7 +38,7 @@ LockTable::Holder& LockTable::add(Holder holder) {
 }
 
 void LockTable::take(Holder& holder, std::string_view key) {
-  std::vector<const Holder*>& holders = by_key_[std::string(key)];
+  auto& holders = by_key_[std::string(key)];
   if (std::ranges::find(holders, &holder) != holders.end()) return;
   holders.push_back(&holder);
   holder.keys.emplace_back(key);
@@ -55,7 +56,7 @@ void LockTable::remove(const Holder& holder) {
   for (const std::string& key : holder.keys) {
     const auto found = by_key_.find(key);
     CAIRN_ASSERT(found != by_key_.end());
-    std::erase(found->second, &holder);
+    found->second.erase(std::ranges::find(found->second, &holder));
     if (found->second.empty()) by_key_.erase(found);
   }
   if (whole_ == &holder) whole_ = nullptr;

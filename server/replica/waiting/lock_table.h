@@ -14,6 +14,7 @@
 //    only when that range has told the outcome. transaction_participant.h has an example of that.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <map>
 #include <string>
 #include <unordered_map>
@@ -67,7 +68,7 @@ class LockTable {
 
  private:
   Holders holders_;
-  std::unordered_map<std::string, std::vector<const Holder*>, KeyHash, std::equal_to<>> by_key_;
+  std::unordered_map<std::string, boost::container::small_vector<const Holder*, 2>, KeyHash, std::equal_to<>> by_key_;
   const Holder* whole_ = nullptr;
   size_t shared_ = 0;  // The number of holders whose mode is kShared.
 };

@@ -48,6 +48,23 @@ struct SeveralRanges : test::QuietRange {
   }
 };
 
+TEST_CASE_METHOD(SeveralRanges, "MSETs with many keys that overlap in a chain commit together, without a retry") {
+  constexpr int kKeys = 100;
+  const std::array sessions{&client(*nodes[0]), &client(*nodes[0]), &client(*nodes[0]), &client(*nodes[0])};
+  int first = 0;
+  for (Session* session : sessions) {
+    Words command{"MSET"};
+    for (int i = 0; i <= kKeys; ++i) command.insert(command.end(), {std::to_string(first + i), std::to_string(first)});
+    send(*session, {command});
+    first += kKeys;
+  }
+  for (Session* session : sessions) CHECK(replies(*session, 1) == Words{"+OK\r\n"});
+  const auto& counted = nodes[0]->node->data_plane().counters().transactions;
+  CHECK(counted.groups.get() == 2);
+  CHECK(counted.retries.get() == 0);
+  CHECK(last_reply(*sessions[0], {{"MGET", "99", "100", "300"}}) == "*3\r\n" + bulk("0") + bulk("100") + bulk("300"));
+}
+
 TEST_CASE_METHOD(SeveralRanges, "a script that leaves its slot for the first time is not overtaken on its key") {
   Session& session = any_client();
   const std::string work = GENERATE("", "for i = 1, 4e5 do end");
