@@ -1,4 +1,4 @@
-"""Writes results into the page on performance, the README and its chart."""
+"""Writes results into the benchmarks page, the README and its chart."""
 import dataclasses
 import pathlib
 import re
@@ -9,12 +9,13 @@ from .chart import Panel, chart
 from .markdown import number, rows_of, table, with_block
 from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
-PERFORMANCE, README, CHART = "docs/operating/performance.md", "README.md", "docs/pictures/speed.svg"
+PERFORMANCE, README, CHART = "docs/reference/benchmarks.md", "README.md", "docs/pictures/speed.svg"
 OF_PACKAGE = "ratio of the package"
-TITLE = "Cairn's speed beside Redis, Valkey and etcd"
-RATIO = ("A ratio is Cairn's commands a second divided by the other server's, so below 1 Cairn is slower. The servers take turns\n"
-         "in rounds, and each figure is the median of the rounds' ratios. A row is a win or a loss only if all its rounds agree.\n"
-         "The lines of the chart reach from the lowest round to the highest.")
+TITLE = "Cairn's throughput compared with Redis, Valkey and etcd"
+RATIO = ("A ratio is Cairn's throughput divided by the other server's, so below 1 Cairn is slower. The servers take turns in\n"
+         "rounds, and each figure is the median of the rounds' ratios. A command counts as a win or a loss only if all rounds\n"
+         "agree. The lines in the chart span the lowest and the highest round.")
+README_COMMANDS = ("SET, no pipeline", "SET", "GET", "INCR", "ZINCRBY", "ZRANGE")
 
 
 def panel_of(title: str, other: str, cells: dict[str, str]) -> Panel:
@@ -41,25 +42,36 @@ def spread(panel: Panel) -> list[str]:
 
 
 def headline(page: str) -> str:
-    """The range of every table in which the page on performance compares Cairn with another server."""
+    """The range of every table in which the benchmarks page compares Cairn with another server."""
     panels = [writes(page, "the package on three nodes, 64 clients that write", PACKAGE),
-              commands(page, ("one-node", "more"), "the package on one node, all commands below", OF_PACKAGE),
+              commands(page, ("one-node", "more"), "the package on one node, all measured commands", OF_PACKAGE),
               writes(page, "the plain build on three nodes"),
               commands(page, ("one-node",), f"the plain build on one node, common commands under `{REDIS_BENCHMARK}`"),
               commands(page, ("more",), "the plain build on one node, further commands")]
-    figures = table(["what", "beside", "geometric mean", "lowest ratio", "highest ratio", "wins, ties, losses"],
+    figures = table(["setup", "compared with", "geometric mean", "lowest ratio", "highest ratio", "wins, ties, losses"],
                     [spread(panel) for panel in panels if panel.ratios])
     return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
 
 
+def rates(page: str) -> str:
+    """A few absolute rates and latencies from the benchmarks page."""
+    sides = (CAIRN, REDIS_8, VALKEY_9)
+    one_node = [[row["command"], *map(row.get, sides)] for row in rows_of(page, "one-node") if row["command"] in README_COMMANDS]
+    three_nodes = [[row["three nodes"], row.get("64 clients"), row.get("median ms of one client")]
+                   for row in rows_of(page, "etcd") if row["three nodes"] in (ETCD, f"{CAIRN}, {tables.ON_ONE_NODE}")]
+    return "\n\n".join([table(["one node, thousands of commands per second", *sides], one_node),
+                        table(["three nodes", "thousands of writes per second, 64 clients", "median latency in ms, one client"], three_nodes)])
+
+
 def summaries(page: str, readme: str) -> dict[str, str]:
-    """The README and its chart, with the figures of the page on performance. There are none if a panel of the chart lacks figures."""
+    """The README and its chart, with the figures of the benchmarks page. There are none if a panel of the chart lacks figures."""
     three, one = "three nodes, 64 clients that write", "one node, 50 clients, pipeline 16; every write is synced"
     drawn = [package if package.ratios else plain for package, plain in (
         (writes(page, f"The package on {three}", PACKAGE), writes(page, three.capitalize())),
         (commands(page, ("one-node",), f"The package on {one}", OF_PACKAGE), commands(page, ("one-node",), one.capitalize())))]
     if not all(panel.ratios for panel in drawn):
         return {}
+    readme = with_block(readme, "rates", rates(page))
     return {README: with_block(readme, "headline", headline(page)), CHART: chart(TITLE, drawn)}
 
 

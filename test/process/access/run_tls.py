@@ -210,7 +210,7 @@ def one_step(workspace):
     node = Node(workspace.sub("etc"), port, flags=["--bootstrap"])
     write(node.file, text.encode())
     for _ in range(2):  # The second time changes nothing.
-        for words in recipe("Turn it on", {"/etc/cairn/cairn.yaml": node.file}):
+        for words in recipe("Enable TLS", {"/etc/cairn/cairn.yaml": node.file}):
             cairnd(*words)
     expect(b"# this node, as clients reach it" in read(node.file), "comments stay")
     expect(os.stat(os.path.join(node.directory, "certs", "node.key")).st_mode & 0o777 == 0o600, "the mode of the key")
@@ -263,7 +263,7 @@ def changeover(workspace, rounds, full):
         for number in range(rounds):
             for name in ("dial", "accept", "off") if number > 0 else ():
                 step(["config", "set", "peer.tls=" + name])
-            for words in recipe("Change a running cluster over", {}):
+            for words in recipe("Enable TLS on a running cluster", {}):
                 step(words)
             proxy.seen, before = 0, proxy.bytes
             expect("is at require. Set dial on all nodes first" in patch(first, {"peer.tls": "accept"})[1], "a step back is judged too")

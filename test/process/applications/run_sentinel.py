@@ -30,7 +30,7 @@ PLAIN_LIBRARIES = [*(Library(name, (), "write", [["php", "sentinel_app.php", nam
                    Library("redis-rb", (), "write", [["ruby", "sentinel_app.rb"]]), Library("perl", (), "write", [["perl", "sentinel_app.pl"]])]
 SETTINGS = {"client.close_if_indeterminate": True, "cluster.ranges": 3, "cluster.sentinel_names": "mymaster"}
 PASSWORD, SENTINEL_PASSWORD = "of-the-data", "of-the-sentinels"
-# These are the rules of docs/using/sentinel.md.
+# These are the rules of docs/using/clients.md#sentinel.
 SENTINEL_RULES = "-@all +@connection +sentinel +subscribe +psubscribe +unsubscribe +punsubscribe allchannels".split()
 PAUSE_MAX = 2.0
 PATIENCE = 40

@@ -58,7 +58,8 @@ def recipes(workspace):
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with node.client_connection() as client:
         run_all(client, every_type("", 5) + [("FUNCTION", "LOAD", LIBRARY)])
-    for script in re.findall(r"^```\n(.*?)^```$", Path(ROOT, "docs/operating/moving-out.md").read_text(), re.M | re.S):
+    section = Path(ROOT, "docs/operating/migration.md").read_text().split("\n## Export to Redis\n")[1]
+    for script in re.findall(r"^```\n(.*?)^```$", section, re.M | re.S):
         script = script.replace("cairnd ", BINARY + " ").replace("CAIRN:6379", "127.0.0.1:%d" % node.client)
         done = subprocess.run(["bash", "-ec", script.replace("-h CAIRN", "-p %d" % node.client)], capture_output=True, text=True,
                               timeout=60, cwd=workspace.path, stdin=subprocess.DEVNULL)

@@ -248,7 +248,7 @@ def beginning_again(workspace):
 def recipes(workspace):
     """As the manual has them."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
-    page = Path(ROOT, "docs/operating/moving-in.md").read_text()
+    page = Path(ROOT, "docs/operating/migration.md").read_text()
     with redis(workspace, "--appendonly", "yes", "--requirepass", "old-password", directory=workspace.path) as old, node.client_connection() as new:
         run_all(old, [("AUTH", "old-password"), *every_type("", 5), ("FUNCTION", "LOAD", LIBRARY)])
         Path(workspace.path, "old-password").write_text("old-password\n")

@@ -36,7 +36,7 @@ def recipe(workspace):
         cairnd("import", to(cluster.nodes[0]), file, code=2, says="CAIRN_PASSWORD")
         cairnd("import", to(cluster.nodes[0]), file, code=2, says="WRONGPASS", env={"CAIRN_PASSWORD": "another"})
         old("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-        section = Path(ROOT, "docs/operating/moving-in.md").read_text().split("\n## From an RDB file\n")[1]
+        section = Path(ROOT, "docs/operating/migration.md").read_text().split("\n## From an RDB file\n")[1]
         script = re.search(r"^```\n(.*?)^```$", section, re.M | re.S).group(1).replace("cairnd ", BINARY + " ")
         script = script.replace("OLD", "127.0.0.1 -p %d" % old.port).replace("CAIRN:6379", "127.0.0.1:%d" % cluster.nodes[0].client)
         done = subprocess.run(["bash", "-ec", script], capture_output=True, text=True, timeout=60, cwd=workspace.path,

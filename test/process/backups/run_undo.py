@@ -238,7 +238,7 @@ def a_deletion_is_undone_beside_clients(workspace):
         expect_undone(other)
         expect(site.get("backups")[0]["keys"] == 22, "the safety backup lacks what was removed: %s" % site.get("backups")[0])
     site.run("keyspace delete carts --yes")
-    site.recipe("Bring back a deleted keyspace", {"--replace": "--replace --yes"})
+    site.recipe("Restore a deleted keyspace", {"--replace": "--replace --yes"})
     expect_undone(b"old")
     site.run("keyspace delete carts --yes")
     site.run("keyspace create europe --prefix cart:eu: --number 100 --ranges 1")
@@ -409,7 +409,7 @@ def the_page_on_repairing_is_right(workspace):
     site.run("backup schedule --before-flush")
     site.send([*strings(100), ("SET", "order:1", 1), ("FLUSHALL",), ("FLUSHALL", "ASYNC"), ("SET", "since", 1)])
     wanted = next(backup["id"] for backup in site.get("backups") if backup["before"] and backup["keys"])
-    for line in RECIPES["repairing: I have deleted data"]:
+    for line in RECIPES["troubleshooting: I have deleted data"]:
         line = line.removeprefix("cairnd ").replace("20261230-140531-7", wanted)
         site.run(line + " --yes" * ("--replace" in line or "delete" in line))
     expect(site.call("DBSIZE") == 100 and site.call("GET", "order:1") == b"1" and "earlier" not in str(site.get("keyspaces")), "the keys after the recipe")

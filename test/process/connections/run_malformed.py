@@ -13,7 +13,7 @@ from harness.runner import Runner
 from malformed import CORPUS
 from single_node import healthy, single_ready
 
-# What is answered in other words, with a reason: (name, Cairn's answer). docs/using/clients.md says so too.
+# What is answered in other words, with a reason: (name, Cairn's answer). docs/limits.md says so too.
 DIFFERENT = {
     # Strings are at most 32 MiB, and so are the offsets of their bits.
     "arguments ('SETBIT', 'big', '268435456', '1')": b"-ERR bit offset is not an integer or out of range\r\n",

@@ -129,7 +129,7 @@ def wait_for_reserve(disk):
     """Waits until the reserve has taken back the space of finished flushes, or holds enough for a compaction anyway.
 
     A program that takes the space of each flush that a kill interrupts can use up the reserve. Writes then resume only when
-    that program frees space (docs/operating/disk.md). quick_restarts checks that the node still starts in that case."""
+    that program frees space (docs/operating/hardware.md). quick_restarts checks that the node still starts in that case."""
     reserve = os.path.join(os.path.dirname(disk.filler), "data", "RESERVE")
     wait_for(lambda: shutil.disk_usage(reserve).free < 256 << 10 or os.path.getsize(reserve) >= 8 << 20, "the reserve to grow again")
 

@@ -5,7 +5,7 @@ import re
 
 from harness.cluster import ROOT, expect
 
-PAGES_WITHOUT_RECIPES = ("admin-api", "console", "docker", "kubernetes", "performance")
+PAGES_WITHOUT_RECIPES = ("admin-api", "docker", "kubernetes")
 
 
 def read_recipes():

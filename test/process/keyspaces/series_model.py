@@ -1,4 +1,4 @@
-"""Time series as docs/using/time-series.md and series-queries.md describe them, with a dictionary for each key.
+"""Time series as docs/using/time-series.md describes them, with a dictionary for each key.
 
 A command is a method of Model. It returns what Cairn has to answer, with floats for values, or raises Refused."""
 import math

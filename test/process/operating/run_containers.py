@@ -272,7 +272,7 @@ def readme(deployment: Deployment) -> None:
 
 
 def one_command(deployment: Deployment) -> None:
-    deployment.engine.shell("cd ..\n" + documented(MANUAL, "Docker and compose")[0].replace("cairnd status", "cairnd status --wait 60"))
+    deployment.engine.shell("cd ..\n" + documented(MANUAL, "Docker and Compose")[0].replace("cairnd status", "cairnd status --wait 60"))
     deployment.log_in()
     deployment.wait_names()
     with Client(6379) as client:

@@ -18,15 +18,15 @@ from harness.runner import Runner
 # Recipes that need a service manager or containers, or that other tests are about.
 ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              "installing: As a service: systemd": "run_package.py", "installing: The tarball": "run_package.py",
-             "memory: Memory and open files": "run_memory_budget.py",
-             "configuration: Configuration": "run_configuration.py", "moving-in: From an RDB file": "run_import.py",
-             **{"moving-in: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
-             **{"moving-out: " + name: "run_export.py" for name in ("Export", "What a file leaves out")},
-             **{"access: " + name: "run_roles.py" for name in ("Give roles", "Import users from Redis")},
+             "hardware: Hardware requirements": "run_memory_budget.py",
+             "configuration: Configuration": "run_configuration.py", "migration: From an RDB file": "run_import.py",
+             **{"migration: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
+             **{"migration: " + name: "run_export.py" for name in ("Export to Redis", "What an export omits")},
+             **{"security: " + name: "run_roles.py" for name in ("Admin roles", "Import users from Redis")},
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
-             "backups: Undo a mistake": "run_undo.py", "backups: Bring back a deleted keyspace": "run_undo.py",
-             "repairing: I have deleted data": "run_undo.py",
-             **{"tls: " + name: "run_tls.py" for name in ("Turn it on", "Change a running cluster over", "Renew certificates")}}
+             "backups: Undo a mistake": "run_undo.py", "backups: Restore a deleted keyspace": "run_undo.py",
+             "troubleshooting: I have deleted data": "run_undo.py",
+             **{"tls: " + name: "run_tls.py" for name in ("Enable TLS", "Enable TLS on a running cluster", "Renew certificates")}}
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
 
 
@@ -138,19 +138,19 @@ def every_recipe_has_a_test(_):
 def daily(workspace):
     site = Site(workspace.path).found(3)
     site.write("key%d" % i for i in range(50))
-    expect("any one node may fail" in site.recipe("running: Is it well"), "the status")
-    expect("Go on?" in site.recipe("command-line: What all commands share"), "a question")
+    expect("any one node may fail" in site.recipe("monitoring: Check cluster health"), "the status")
+    expect("Go on?" in site.recipe("running: The command line"), "a question")
     expect([one["name"] for one in site.json("keyspace list")] == ["default", "system"], "the keyspaces")
-    site.recipe("compaction: Choosing a strategy")
+    site.recipe("compaction: Choose a strategy")
     site.recipe("compaction: Compression")
     default = site.json("keyspace show default")
     expect((default["compaction"]["strategy"], default["compression"]["algorithm"]) == ("lcs", "zstd"), "the choices")
     site.must("storage flush --node all")
-    expect(site.recipe("compaction: Compacting on request").count("4 ranges with") == 3, "a compaction on every node")
-    expect("lcs" in site.recipe("compaction: Watching it"), "the strategy")
-    expect(site.recipe("repairing: Damaged data").count("done: ") == 3, "a scrub on every node")
+    expect(site.recipe("compaction: Reclaim disk space").count("4 ranges with") == 3, "a compaction on every node")
+    expect("lcs" in site.recipe("compaction: Inspect the trees"), "the strategy")
+    expect(site.recipe("troubleshooting: Data corruption").count("done: ") == 3, "a scrub on every node")
     expect(site.recipe("configuration: Change a running node").count("128.0 MiB (") == 3, "the value on every node")
-    site.recipe("repairing: When something is wrong")
+    site.recipe("troubleshooting: Troubleshooting")
     expect(site.json("node log-level") == {"level": "debug", "returns_to": "info"}, "the log level")
     site.recipe("running: Drain a node")
     site.recipe("upgrading: Upgrading", {"apt": lambda: None, "systemctl": lambda: (site.nodes[1].terminate(), site.start(1))})
@@ -176,17 +176,17 @@ def grow_and_shrink(workspace):
     site.refused("job wait --timeout 0", 1, "it goes on")
     with site.at_terminal(["job", "wait", "range-3-1"]) as (waiter, keyboard):
         os.read(keyboard, 1)  # of its progress bar
-        site.recipe("ranges: Cancel a job")
+        site.recipe("running: Cancel a job")
         shown = rest_of(keyboard)
     expect(waiter.returncode == 1 and "an operator has cancelled" in shown, "the wait for a cancelled move: " + shown)
     site.refused("job wait range-3-1", 1, "range-3-1 is taken back")
     expect(site.holders(3) == [1, 2, 3], "the nodes of the range")
     site.must("config set cluster.snapshot_bytes_per_second=64MiB")
-    site.recipe("ranges: Orders by hand")
+    site.recipe("running: Move, split and merge ranges")
     expect(site.holders(2) == [2, 3, 4] and site.json("range show 2")["leader"]["node"] == 4, "the moved range")
-    expect("an operator has cancelled" in site.recipe("placement: Placement"), "the decisions")
+    expect("an operator has cancelled" in site.recipe("placement: Rebalancing"), "the decisions")
     site.recipe("placement: Policies")
-    site.recipe("placement: Zones for leaders")
+    site.recipe("placement: Preferred leader zones")
     wait_for(lambda: all(len(one["replicas"]) == 4 for one in site.json("range list")), "four copies", pause=0.1)
     site.refused("keyspace set default --replication-factor 3", 2, "--yes")
     site.must("keyspace set default --replication-factor 3 --yes")
@@ -250,7 +250,7 @@ def recovery(workspace):
     site.start(1)  # without a majority it cannot tell which of its rows hold
     site.says("cairnd recover --lost 2,3")
     wait_for(lambda: site.run("recover --lost 2,3 --dry-run").returncode == 0, "that the survivors hear each other", pause=0.1)
-    site.recipe("repairing: A majority is lost")
+    site.recipe("troubleshooting: A majority is lost")
     wait_for(lambda: site.run("probe").returncode == 0, "writes")
     site.expect_keys(50)
     expect("half done" not in site.run("status").stdout, "the end of the recovery")

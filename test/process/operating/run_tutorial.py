@@ -1,21 +1,25 @@
 #!/usr/bin/env python3
-"""The commands of docs/using/tutorial.md print what it says. They run as they stand there, but for their ports."""
+"""The commands of docs/using/tutorial.md and README.md print what these pages say. Only their ports are changed."""
 import os
 import re
 import signal
 import subprocess
+from pathlib import Path
 
 from harness.cluster import BINARY, ROOT, Demo, Failure, expect, free_base, wait_for
 from harness.runner import Runner
 
-CHANGES = re.compile(r"\bkill\b|redis-benchmark|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
+CHANGES = re.compile(r"\bkill\b|redis-benchmark|--json|\b(split|decommission|create|set|lpush|sadd|mkdir|sed|delay|part|heal)\b")
 LAB = "## Disturb the network"  # from here on the reader has another cluster
 
 
-def steps(lab):
+def with_ports(text, base):
+    return re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), text)
+
+
+def steps(page):
     """Each command, with the lines that it must print."""
-    with open(os.path.join(ROOT, "docs", "using", "tutorial.md")) as f:
-        blocks = re.findall(r"^```console\n(.*?)^```$", f.read().split(LAB)[lab], re.M | re.S)
+    blocks = re.findall(r"^```console\n(.*?)^```$", page, re.M | re.S)
     return [step.splitlines() for block in blocks for step in re.split(r"^\$ ", block, flags=re.M)[1:]]
 
 
@@ -45,12 +49,12 @@ def tutorial(workspace, lab=False):
     os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
     base = free_base(4, lab)
     Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base, name_ranges=False).wait_ready()
-    all_steps, jobs = steps(lab), []
+    all_steps, jobs = steps(Path(ROOT, "docs/using/tutorial.md").read_text().split(LAB)[lab]), []
     expect(len(all_steps) > (10 if lab else 30), "the tutorial has only %d commands" % len(all_steps))
     expect(not any("curl" in step[0] for step in all_steps), "the tutorial needs curl")
     try:
         for command, *wanted in all_steps:
-            command = re.sub(r"\b[678]3(79|8[012])\b", lambda port: str(int(port.group()) - 6379 + base), command)
+            command = with_ports(command, base)
             if "cairnd lab " in command:
                 command += " --port %d" % base
             if command.endswith("&"):
@@ -67,10 +71,24 @@ def tutorial(workspace, lab=False):
             job.wait()
 
 
+def readme(workspace):
+    """run_containers.py runs the README's commands for Compose."""
+    base = free_base(3)
+    Demo(workspace.sub("cairn-demo"), port=base, name_ranges=False).wait_ready()
+    page = with_ports(Path(ROOT, "README.md").read_text(), base)
+    expect({step[0].split()[0] for step in steps(page)} == {"redis-cli", "curl"}, "the commands of the README: %s" % steps(page))
+    for command, *wanted in steps(page):
+        run_step(re.sub("^redis-cli", "redis-cli --no-raw", command), wanted, workspace.path, "127.0.0.1:%d" % (base + 2000))
+    [program] = re.findall(r"^```python\n(.*?)^```$", page, re.M | re.S)
+    done = subprocess.run(["/usr/bin/python3", "-c", program], capture_output=True, text=True, timeout=120)
+    expect(done.stdout == program.rpartition("# ")[2], "the program does not print what its comment says: %s%s" % (done.stdout, done.stderr))
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("tutorial", tutorial)
     runner.check("tutorial_lab", lambda workspace: tutorial(workspace, lab=True))
+    runner.check("tutorial_readme", readme)
     runner.finish()
 
 

@@ -35,7 +35,7 @@ def results():
 
 def copy_of_pages(workspace):
     workspace.sub("docs/pictures")
-    workspace.sub("docs/operating")
+    workspace.sub("docs/reference")
     for name in (pages.PERFORMANCE, pages.README):
         shutil.copy(os.path.join(ROOT, name), os.path.join(workspace.path, name))
     return pathlib.Path(workspace.path)
@@ -63,6 +63,7 @@ def writing(workspace):
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
     expect("| 1.25 | 1.25 (SET) | 1.25 (SET) | 0, 3, 0 |" in readme, "a ratio whose spread reaches 1 is a tie")
     expect("| etcd | 5.29 | 4.00 (all on one node) | 7.00 (cluster clients) | 2, 0, 0 |" in readme, "the headline")
+    expect("| SET | 300 | 100 | 200 |\n" in readme and "| Cairn, all clients on one node | 32.0 |" in readme, "the absolute rates")
     widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
     expect(len(widths) == 5 and abs(widths[1] / widths[0] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
     pages.write(tree, kept)

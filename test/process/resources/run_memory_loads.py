@@ -10,7 +10,7 @@ from harness.runner import Runner
 from peak_memory import MIB, peak_mib
 
 PEAK_MAX = 1.25  # of the budget
-# A command that runs alone gets 100 MiB on top of what the node holds already (docs/operating/memory.md), so that the longest string
+# A command that runs alone gets 100 MiB on top of what the node holds already (docs/operating/hardware.md), so that the longest string
 # works with any budget. Only checks that mix loads add this to their bound. With a budget of 192 MiB, all loads at once take 260 to
 # 290 MiB. LRANGE takes 329 MiB right after the writes of 4 MiB elements, and 157 MiB on a quiet node.
 LONE_COMMAND_MIB = 100
@@ -182,7 +182,7 @@ def words_for(arguments, source, target):
             yield target if name.startswith(("dest", "new")) else source
         elif name == "member" and "sorted-set" in source:
             # Such a member is part of the keys of two rows, and storage copies keys without counting them. That is a documented limit
-            # (docs/operating/memory.md): ZINCRBY with a member of 4 MiB takes this node to 870 MiB. SADD stays at 147 MiB.
+            # (docs/operating/hardware.md): ZINCRBY with a member of 4 MiB takes this node to 870 MiB. SADD stays at 147 MiB.
             yield b"x" * (64 << 10)
         elif name in ("value", "element", "member", "message"):
             yield b"x" * (4 * MIB)

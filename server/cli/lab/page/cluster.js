@@ -90,7 +90,7 @@ export async function run(node, keyspace, ...words) {
   return reply;
 }
 
-// Returns the reply of the command, its steps, and the nodes that have not told theirs (docs/using/tracing.md).
+// Returns the reply of the command, its steps, and the nodes that have not told theirs (docs/using/lab.md).
 export async function trace(node, keyspace, words, options = {}) {
   const [whole] = await runAll(node, keyspace, [["CAIRN.TRACE", ...words]], options);
   if (whole.type !== "array") return { reply: whole, steps: [], silent: [] };

@@ -57,7 +57,7 @@ const readAt = (subject, node) =>
 export const minority = {
   id: "minority",
   keyspaces: ["minority"],
-  reading: "internals/raft.md",
+  reading: "internals/consensus.md#raft",
   title: "A leader in the minority",
   expect:
     "A leader that is cut off still appends a write to its log, but it can never commit it, so its client gets no OK. " +

@@ -124,7 +124,7 @@ const shardingPanel = ({ sharding, name, keyOf, rows, hottest, asked, scanned })
 export const shardings = {
   id: "shardings",
   keyspaces: WAYS.map((way) => "by-" + way.sharding),
-  reading: "using/keyspaces.md#the-shardings-compared",
+  reading: "using/keyspaces.md#choose-a-sharding",
   title: "Range or hash",
   expect:
     "Sensors write keys in the order of time. Sharded by range, all new keys go to the last range, which gets hot, but " +
