@@ -1,4 +1,4 @@
-// The ledger of a node's memory (docs/operating/memory.md).
+// The ledger of a node's memory (docs/operating/hardware.md).
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // Counts what one run of a command builds, and takes it from the node's MemoryBudget while it grows
-// (docs/internals/decisions/memory.md).
+// (docs/design/commands.md#memory).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The ways to replicate a keyspace (docs/using/protocols.md).
+// The ways to replicate a keyspace (docs/using/consistency.md#choose-a-protocol).
 #pragma once
 
 #include <array>

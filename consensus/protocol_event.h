@@ -1,4 +1,4 @@
-// One step of a replication protocol or of a traced command, for people who watch it (docs/internals/tracing.md). It
+// One step of a replication protocol or of a traced command, for people who watch it (docs/internals/extending.md). It
 // has a fixed size, and no decision depends on it.
 #pragma once
 

@@ -1,5 +1,5 @@
 // How an order changes the descriptor of a range: when group 0 gives it, and when it is carried out
-// (docs/operating/ranges.md). Pure. A range has one order at a time. A split is never replaced. A freeze replaces the
+// (docs/design/replication.md). Pure. A range has one order at a time. A split is never replaced. A freeze replaces the
 // preparation of a merge, and a move takes any other order back.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Multi-Paxos (Lamport 2001, section 3); docs/internals/multipaxos.md. Any replica may lead: phase 1 tells it, once for
+// Multi-Paxos (Lamport 2001, section 3); docs/internals/consensus.md. Any replica may lead: phase 1 tells it, once for
 // all open slots, what it has to propose again. An acceptor takes slots in any order, and forgets none because of
 // another.
 //

@@ -1,5 +1,5 @@
 // Raft (Ongaro, Ousterhout 2014). Only a replica whose log is as new as those of a majority wins a term (5.4.1), so
-// entries never travel towards a leader. docs/internals/raft.md names the test of each rule.
+// entries never travel towards a leader. docs/internals/consensus.md#raft names the test of each rule.
 //
 // The rules of the paper's figure 2 stand here, or in LeaderLog if every protocol with one leader has them:
 //

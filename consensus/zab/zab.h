@@ -1,6 +1,6 @@
-// ZAB (Junqueira, Reed, Serafini 2011); docs/internals/zab.md. The pre-vote is its leader election. In discovery a
-// quorum accepts the new epoch, and the leader-to-be takes over the best history among them. Synchronization ends when
-// a quorum has that history and the NEWLEADER entry behind it. Broadcast follows.
+// ZAB (Junqueira, Reed, Serafini 2011); docs/internals/consensus.md. The pre-vote is its leader election. In discovery
+// a quorum accepts the new epoch, and the leader-to-be takes over the best history among them. Synchronization ends
+// when a quorum has that history and the NEWLEADER entry behind it. Broadcast follows.
 //
 // Synchronization and broadcast use the log matching of Raft: a zxid is the term and the index of an entry.
 //

@@ -1,4 +1,4 @@
-// Who has sent a request to the admin API, and whether that user's role allows it (docs/operating/access.md).
+// Who has sent a request to the admin API, and whether that user's role allows it (docs/operating/security.md).
 #pragma once
 
 #include <expected>

@@ -1,4 +1,4 @@
-// A cut is a consistent snapshot of the whole cluster (docs/internals/decisions/cut.md). The node that takes one sends
+// A cut is a consistent snapshot of the whole cluster (docs/design/backups.md). The node that takes one sends
 // these transaction steps to the leader of every range. The body of the first two is their duration, as a varint.
 #pragma once
 

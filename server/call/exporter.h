@@ -1,4 +1,4 @@
-// The part of a node that answers SYNC (docs/internals/decisions/cut.md#exports).
+// The part of a node that answers SYNC (docs/design/backups.md#exports).
 #pragma once
 
 #include "server/call/peers.h"

@@ -1,5 +1,5 @@
 // A write whose reply was lost with its leader, and the question that settles it
-// (docs/internals/decisions/indeterminate.md). Pure.
+// (docs/design/replication.md#writes-in-doubt). Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // What the coordinating node (the origin) of a transaction across ranges asks of their leaders
-// (docs/internals/decisions/across-ranges.md).
+// (docs/design/transactions.md).
 // The steps are internal commands, so they are routed, repeated and answered like any other.
 #pragma once
 

@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 std::string manual_page(const CliTable& table);         // cairnd(8), in mdoc
-std::string command_line_table(const CliTable& table);  // docs/operating/command-line.md, in Markdown
+std::string command_line_table(const CliTable& table);  // docs/reference/command-line.md, in Markdown
 std::string bash_completion(const CliTable& table);
 std::string zsh_completion(const CliTable& table);
 

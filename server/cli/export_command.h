@@ -1,4 +1,4 @@
-// `cairnd export` (docs/operating/moving-out.md).
+// `cairnd export` (docs/operating/migration.md#export-to-redis).
 #pragma once
 
 #include "server/cli/parts/command.h"

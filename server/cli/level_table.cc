@@ -1,4 +1,4 @@
-// The features of each cluster level, from which the table of docs/operating/upgrading.md is made.
+// The features of each cluster level, from which the table of docs/reference/levels.md is made.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -23,51 +23,58 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kMessagesLevel, "messages, CLIENT TRACKING and MONITOR"},
     {kMarkRowsLevel, "SET need not read the old value in a new range"},
     {kRejoinLevel,
-     "a node with `--bootstrap` and `--join` [comes back](repairing.md#lost-disk-lost-node) after the loss of its "
+     "a node with `--bootstrap` and `--join` [comes back](../operating/troubleshooting.md#a-disk-or-node-is-lost) "
+     "after the loss of its "
      "disk"},
-    {kOrdersLevel, "[ranges](ranges.md) that move, split and merge; the replacement of nodes"},
+    {kOrdersLevel,
+     "[ranges](../design/replication.md#moves-splits-and-merges) that move, split and merge; the replacement of nodes"},
     {kKeyspacesLevel, "further [keyspaces](../using/keyspaces.md)"},
     {kDatabasesLevel, "databases in a cluster that is `whole`"},
     {kResumedSnapshotsLevel, "the transfer of a snapshot resumes after a lost connection"},
     {kProtocolsLevel,
-     "other [protocols](../using/protocols.md) than Raft, and [durabilities](../using/consistency.md)"},
+     "other [protocols](../using/consistency.md#choose-a-protocol) than Raft, and "
+     "[durabilities](../using/consistency.md)"},
     {kConsistencyLevel, "[consistency levels](../using/consistency.md)"},
     {kValueExpiryLevel,
      "each value of a convergent key has [its own deadline](../using/convergent.md#expiry); below, the newest expiry "
      "decides for the whole key"},
-    {kRangeTimeLevel, "a range's time [goes back](running.md#clocks) after wrong clocks"},
+    {kRangeTimeLevel, "a range's time [goes back](../operating/running.md#clocks) after wrong clocks"},
     {kSeriesLevel, "[time series](../using/time-series.md)"},
     {kRetentionLevel, "the retention of a keyspace"},
     {kLaterCommandsLevel,
      "the [commands and options](../using/data-types.md#from-redis-8-and-valkey-9) of Redis 8 and Valkey 9"},
     {kPendingIndexesLevel, "the indexes of [pending entries](../using/data-types.md#streams)"},
     {kJoinedNoticesLevel, "one invalidation between nodes names several keys"},
-    {kClusterPortsLevel, "[cluster ports](#cluster-ports)"},
+    {kClusterPortsLevel, "[cluster ports](../operating/upgrading.md#cluster-ports)"},
     {kWriteReceiptsLevel, "a write [gets its reply](../using/clients.md#when-a-leader-dies) although its leader dies"},
-    {kCrossRangeLevel, "[any keys together](../using/clients.md#several-keys)"},
+    {kCrossRangeLevel, "[any keys together](../using/scripts.md#multi-key-commands)"},
     {kTokensLevel, "CAIRN.ONCE"},
-    {kVacanciesLevel, "[SELECT 1 to 15](../using/keyspaces.md#the-numbers-1-to-15) without preparation"},
+    {kVacanciesLevel, "[SELECT 1 to 15](../using/keyspaces.md#select-and-database-numbers) without preparation"},
     {kIndexesLevel, "[indexes](../using/search.md)"},
     {kCompoundShardingLevel, "the sharding `compound`"},
-    {kUsersLevel, "stored [users](users.md)"},
-    {kTlsPortsLevel, "cluster clients are told the [ports for TLS](tls.md#cluster-clients)"},
+    {kUsersLevel, "stored [users](../operating/security.md#users-and-acls)"},
+    {kTlsPortsLevel, "cluster clients are told the [ports for TLS](../operating/tls.md#cluster-clients)"},
     {kCutsLevel, "exports and backups"},
-    {kLiveImportsLevel, "[imports](moving-in.md) of append-only files and live servers"},
-    {kFencedRestoresLevel, "a [restore](backups.md#restore-a-cluster) is fenced and counted"},
+    {kLiveImportsLevel, "[imports](../operating/migration.md) of append-only files and live servers"},
+    {kFencedRestoresLevel, "a [restore](../operating/backups.md#restore-a-cluster) is fenced and counted"},
     {kSettleLevel, "[CAIRN.SETTLE](../using/consistency.md#settling-a-token)"},
     {kTypedExpiryLevel, "the expiry of a convergent key [belongs to its type](../using/convergent.md#expiry)"},
-    {kUnreadableKeysLevel, "an export goes on after [unreadable keys](moving-out.md#keys-that-cannot-be-read)"},
-    {kForeignRulesLevel, "[rules of users](users.md#rules) may name commands that Cairn lacks"},
-    {kSoleRangeLevel, "the leader of a [sole range](../internals/decisions/sole-range.md) runs any command"},
-    {kScriptListingsLevel, "scripts [list keys](../using/scripts.md#keys) across ranges"},
+    {kUnreadableKeysLevel, "an export goes on after [unreadable keys](../operating/migration.md#what-an-export-omits)"},
+    {kForeignRulesLevel,
+     "[rules of users](../operating/security.md#users-and-acls) may name commands that Cairn lacks"},
+    {kSoleRangeLevel,
+     "the leader of a [sole range](../design/transactions.md#single-range-keyspaces) runs any command"},
+    {kScriptListingsLevel, "scripts [list keys](../using/scripts.md#keys-in-scripts) across ranges"},
     {kScriptTimeLevel, "TIME rises from one script to the next across ranges"},
     {kKeyReservationsLevel, "a client that is blocked across ranges keeps its turn at a key"},
-    {kCrossingMergesLevel, "the planner [merges ranges](placement.md#splits-and-merges) whose commands cross slots"},
+    {kCrossingMergesLevel,
+     "the planner [merges ranges](../operating/placement.md#splits-and-merges) whose commands cross slots"},
     {kRangesMinLevel,
-     "an existing keyspace keeps the number of ranges that it began with as a [floor](placement.md#the-fewest-ranges), "
+     "an existing keyspace keeps the number of ranges that it began with as a "
+     "[floor](../operating/placement.md#minimum-number-of-ranges), "
      "which `cairnd keyspace set NAME --ranges-min 1` lowers"},
-    {kLentSlotsLevel, "a node without a range is [lent a slot](ranges.md#what-clients-can-rely-on)"},
-    {kOneServerLevel, "a plain client [sees one server](../using/clients.md#one-server)"},
+    {kLentSlotsLevel, "a node without a range is [lent a slot](../operating/placement.md#rebalancing)"},
+    {kOneServerLevel, "a plain client [sees one server](../using/clients.md#cluster-wide-commands)"},
     {kTokenOwnersLevel, "a token names its user"},
     {kXnackLevel, "XNACK"},
     {kAggregateCountLevel, "`AGGREGATE COUNT`"},
@@ -77,18 +84,21 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "that older builds wrote"},
     {kRankedPagesLevel, "[queries](../using/search-queries.md) that fetch only the hits of their page"},
     {kTraceLevel,
-     "[CAIRN.TRACE](../using/tracing.md): forwarded commands, log entries and convergent requests name their trace, "
+     "[CAIRN.TRACE](../using/lab.md#trace-a-command): forwarded commands, log entries and convergent requests name "
+     "their trace, "
      "and nodes ask each other for its steps"},
-    {kMachinesLevel, "nodes report [`cluster.machine`](placement.md#zones-and-machines), and the planner goes by it"},
+    {kMachinesLevel,
+     "nodes report [`cluster.machine`](../operating/placement.md#zones-and-machines), and the planner goes by it"},
     {kSentinelRulesLevel,
-     "rules of users may name [SENTINEL](../using/sentinel.md), which a new build answers at any level"},
+     "rules of users may name [SENTINEL](../using/clients.md#sentinel), which a new build answers at any level"},
     {kRestingLinksLevel,
-     "in a cluster of more than ten nodes, [idle nodes](limits-of-size.md#what-rests) send fewer heartbeats and "
+     "in a cluster of more than ten nodes, [idle nodes](../limits.md#cluster-size) send fewer heartbeats and "
      "reports"},
     {kPlainIndexesLevel,
      "the [indexes of pending entries](../internals/formats/collections.md#streams) drop their counts, and the only "
      "consumer of a new group needs none"},
-    {kDocumentsLevel, "[JSON documents](../using/json.md) and [Bloom filters](../using/bloom.md)"},
+    {kDocumentsLevel,
+     "[JSON documents](../using/data-types.md#json) and [Bloom filters](../using/data-types.md#bloom-filters)"},
     {kDocumentIndexesLevel,
      "[indexes](../using/search.md) of documents and vectors, with FILTER, aliases, FT.ALTER, cursors and the case "
      "folding of Unicode"},
@@ -96,18 +106,20 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kModuleImportsLevel, "imports of documents, series and indexes"},
     {kRestoreInPartsLevel, "RESTORE of values in parts; restores of backups that were made at this level"},
     {kUndoLevel,
-     "[`--before-flush` and `--replace`](backups.md#undo-a-mistake); restores of backups that were made at this level "
+     "[`--before-flush` and `--replace`](../operating/backups.md#undo-a-mistake); restores of backups that were made "
+     "at this level "
      "need a build that has it"},
     {kKeptBackupsLevel,
-     "a schedule [keeps](backups.md#what-a-schedule-keeps) the backup before a loss of keys, and takes a census at "
+     "a schedule [keeps](../operating/backups.md#retention) the backup before a loss of keys, and takes a census at "
      "most hourly"},
     {kNumberedFlushesLevel, "each range tells the flush of an import from that of a client"},
-    {kPreparedMergesLevel, "ranges [prepare a merge](ranges.md#merge) while they serve"},
+    {kPreparedMergesLevel,
+     "ranges [prepare a merge](../design/replication.md#moves-splits-and-merges) while they serve"},
     {kSortInExecLevel, "the leader of a sole range runs an EXEC with a SORT"},
     {kIndexOptionsLevel,
      "FT.INFO gives back [all options](../using/search-queries.md#ftinfo) of a new index, and its paths may [compare "
-     "several values](../using/json.md#paths)"},
-    {kUndoneAlterLevel, "a [failed FT.ALTER](../using/search.md#changing-a-schema) is undone"},
+     "several values](../using/data-types.md#json-paths)"},
+    {kUndoneAlterLevel, "a [failed FT.ALTER](../using/search.md#build-change-and-drop-an-index) is undone"},
     {kKnnScoresLevel, "WITHSCORES beside KNN"},
     {kNumpowbyLevel, "JSON.NUMPOWBY"},
     {kForwardBatchesLevel, "the forwarded commands of a turn share a frame"},
@@ -123,9 +135,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "FLUSHDB, FLUSHALL and `--replace` write a `gap` into a [feed](../using/feeds.md) instead of being refused, and a "
      "feed that ends says so in its stream"},
     {kListedChunksLevel,
-     "the [chunks](../internals/decisions/long-strings.md) of an interrupted large write are deleted, also those that "
+     "the [chunks](../design/storage.md#large-values) of an interrupted large write are deleted, also those that "
      "older builds left"},
-    {kNodeNamesLevel, "nodes have [names](running.md#names-of-nodes)"},
+    {kNodeNamesLevel, "nodes have [names](../operating/running.md#node-names)"},
     {kSparseStringsLevel, "bitmaps are sparse, and bit offsets reach 2^32 - 1"},
     {kPackedCollectionsLevel, "small collections are packed into one row"},
 });

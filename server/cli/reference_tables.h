@@ -6,10 +6,10 @@
 
 namespace cairn::server {
 
-std::string key_table();    // docs/operating/configuration.md: the configuration keys
-std::string level_table();  // docs/operating/upgrading.md: the features of each cluster level
-std::string route_table();  // docs/operating/admin-api.md: the operations
-// docs/operating/admin-api.md: the families of `page`, which GET /metrics has answered in Prometheus' format.
+std::string key_table();    // docs/reference/configuration.md: the configuration keys
+std::string level_table();  // docs/reference/levels.md: the features of each cluster level
+std::string route_table();  // docs/reference/admin-api.md: the operations
+// docs/reference/metrics.md: the families of `page`, which GET /metrics has answered in Prometheus' format.
 std::string metric_table(std::string_view page);
 
 }  // namespace cairn::server

@@ -285,7 +285,7 @@ struct CommandSpec {
   // Of the key specifications, flags separated by blanks, specifications by '|': all but the last describe one key.
   std::string_view key_flags = {};
   std::string_view arguments = {};  // for COMMAND DOCS, as in argument_docs.h
-  std::string_view summary = {};    // for COMMAND DOCS and docs/using/commands.md
+  std::string_view summary = {};    // for COMMAND DOCS and docs/reference/commands.md
   std::string_view since = {};      // Redis version that has it
   std::string_view group = {};      // the family's, see command_table.cc
   std::string_view key_notes = {};  // Redis' remark about key flags that depend on the arguments

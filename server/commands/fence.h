@@ -1,5 +1,5 @@
 // Decides who may write to a keyspace that follows an import or a restore
-// (docs/internals/decisions/imports.md#the-fence). A fence is a value of RowView::import: 0 lets only clients write,
+// (docs/design/backups.md#fencing). A fence is a value of RowView::import: 0 lets only clients write,
 // and any other number only the import that has it. Pure.
 //
 // Invariant: effects enter a log only under the fence under which they were evaluated, and only if fence_refusal() has

@@ -1,4 +1,4 @@
-// CAIRN.IMPORT, and the state of a keyspace that is receiving an import (docs/internals/decisions/imports.md).
+// CAIRN.IMPORT, and the state of a keyspace that is receiving an import (docs/design/backups.md#imports).
 #pragma once
 
 #include <array>
@@ -21,7 +21,7 @@ inline constexpr std::string_view kOtherImport =
 inline constexpr auto kImportCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.IMPORT", .arity = -2, .flags = kAdmin | kNoScript | kNeedsRules, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kImport,
      .arguments = "action [arg]...", .summary = "Takes the writes of `cairnd import`, each of them once", .since = "7.0.0",
-     .differs = "Not in Redis. [Imports](../internals/decisions/imports.md)"},
+     .differs = "Not in Redis. [Imports](../design/backups.md#imports)"},
 });
 // clang-format on
 

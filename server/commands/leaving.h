@@ -1,5 +1,5 @@
 // Commands that a leader sends back, to be run again as a transaction across ranges
-// (docs/internals/decisions/across-ranges.md). That happens to a script that meets a key of another slot, and to a
+// (docs/design/transactions.md). That happens to a script that meets a key of another slot, and to a
 // write that brings a new term for a global index; neither has changed anything by then. It also happens to a command
 // that was sent to the only range of a keyspace, if that range has split since.
 #pragma once

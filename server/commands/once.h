@@ -29,12 +29,12 @@ inline constexpr auto kSettleCommands = std::to_array<CommandSpec>({
      .categories = kAclWrite | kAclKeyspace | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_settle,
      .key_flags = "RW access update", .arguments = "key:key token",
      .summary = "Returns the reply of a token, or makes sure that its command never runs", .since = "7.0.0",
-     .differs = "Not in Redis. [Settling a token](consistency.md#settling-a-token)"},
+     .differs = "Not in Redis. [Settling a token](../using/consistency.md#settling-a-token)"},
 });
 inline constexpr auto kOnceCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.ONCE", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
      .arguments = "token command [arg]...", .summary = "Runs a command or EXEC once, however often it is sent", .since = "7.0.0",
-     .differs = "Not in Redis. [Tokens](consistency.md#tokens)"},
+     .differs = "Not in Redis. [Tokens](../using/consistency.md#tokens)"},
 });
 // clang-format on
 inline bool is_once(const CommandSpec& spec) {

@@ -22,7 +22,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only LIST and KILL USER reach [other nodes](clients.md#one-server)"},
+     .differs = "Only LIST and KILL USER reach [other nodes](../using/clients.md#cluster-wide-commands)"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -39,27 +39,27 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
     {.name = "SELECT", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kSelect,
      .arguments = "index:int",
      .summary = "Chooses a keyspace or a database", .since = "1.0.0",
-     .differs = "[Keyspaces](keyspaces.md)"},
+     .differs = "[Keyspaces](../using/keyspaces.md)"},
 });
 
 inline constexpr auto kConsistencyCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.CONSISTENCY", .arity = -1, .flags = kNoScript | kFast | kNeedsRules, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "[levels={level [write_level]}]", .summary = "Chooses the consistency of this connection, or shows it", .since = "7.0.0",
-     .differs = "Not in Redis. [Consistency](consistency.md)"},
+     .differs = "Not in Redis. [Consistency](../using/consistency.md)"},
     {.name = "CAIRN.WITH", .arity = -3, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
      .arguments = "level command [arg]...", .summary = "Runs one command with another consistency", .since = "7.0.0",
-     .differs = "Not in Redis. [Consistency](consistency.md)"},
+     .differs = "Not in Redis. [Consistency](../using/consistency.md)"},
 });
 
 inline constexpr auto kSiblingCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.SIBLINGS", .arity = 2, .flags = kReadOnly | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kShowSiblings, .needs = MergeNeeds::kNone, .categories = kAclRead | kAclString | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RO access", .arguments = "key:key",
      .summary = "Returns a context and the concurrent values of a string", .since = "7.0.0",
-     .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
+     .differs = "Not in Redis. [Siblings](../using/convergent.md#siblings)"},
     {.name = "CAIRN.RESOLVE", .arity = 4, .flags = kWrite | kDenyOom | kNoScript, .first_key = 1, .last_key = 1, .step = 1, .effect = MergeEffect::kResolve, .needs = MergeNeeds::kNone, .categories = kAclWrite | kAclString | kAclSlow,
      .place = CommandPlace::kRange, .evaluate = &refuse_siblings, .key_flags = "RW update", .arguments = "key:key context value",
      .summary = "Replaces the values of a context by one", .since = "7.0.0",
-     .differs = "Not in Redis. [Siblings](convergent.md#siblings)"},
+     .differs = "Not in Redis. [Siblings](../using/convergent.md#siblings)"},
 });
 
 inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
@@ -76,7 +76,7 @@ inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
 inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "ACL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about users", .since = "6.0.0",
-     .differs = "The cluster stores them. [Users](../operating/users.md)"},
+     .differs = "The cluster stores them. [Users](../operating/security.md#users-and-acls)"},
     {.name = "BGSAVE", .arity = -1, .flags = kAdmin | kNoScript | kNoAsyncLoading, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .arguments = "[SCHEDULE@3.2.2]", .summary = "Begins a backup", .since = "1.0.0",
      .differs = "A [backup](../operating/backups.md) of the whole cluster, to its first store"},
@@ -85,11 +85,11 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
      .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
-                "shown. `maxmemory` and its policy belong to the [selected keyspace](cache.md)"},
+                "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md)"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",
-     .differs = "A [cluster client](clients.md#cluster-clients) gets the share of this node"},
+     .differs = "A [cluster client](../using/clients.md#cluster-clients) gets the share of this node"},
     {.name = "FLUSHALL", .arity = -1, .flags = kWrite | kFlushes, .form = CommandForm::kAllKeyspaces,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kEverywhere,
      .evaluate = &evaluate_flush, .tips = "request_policy:all_shards response_policy:all_succeeded",
@@ -119,7 +119,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .summary = "Commands about memory", .since = "4.0.0"},
     {.name = "MODULE", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about modules", .since = "4.0.0",
-     .differs = "Lists the built-in [time series](time-series.md); loads no modules"},
+     .differs = "Lists the built-in [time series](../using/time-series.md); loads no modules"},
     {.name = "ROLE", .arity = 1, .flags = kNoScript | kLoading | kStale | kFast, .categories = kAclAdmin | kAclFast | kAclDangerous, .session = SessionCommand::kOther,
      .summary = "The role of this node", .since = "2.8.12",
      .differs = "Every node is a master without replicas"},
@@ -128,7 +128,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .differs = "As BGSAVE. Only this connection waits"},
     {.name = "SENTINEL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands by which Sentinel clients find a node", .since = "2.8.4",
-     .differs = "Every node answers as a sentinel, and names itself or a healthy node as the master. [Sentinel](sentinel.md)",
+     .differs = "Every node answers as a sentinel, and names itself or a healthy node as the master. [Sentinel](../using/clients.md#sentinel)",
      .rule_level = kSentinelRulesLevel},
     {.name = "SLOWLOG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the log of slow commands", .since = "2.2.12",
@@ -136,7 +136,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "SWAPDB", .arity = 3, .flags = kWrite | kFast | kFlushes | kAuditsAll, .categories = kAclKeyspace | kAclWrite | kAclFast | kAclDangerous, .session = SessionCommand::kSwapdb,
      .arguments = "index1:int index2:int",
      .summary = "Exchanges two databases", .since = "4.0.0",
-     .differs = "Needs [databases](keyspaces.md#databases)"},
+     .differs = "Needs [databases](../using/keyspaces.md#databases)"},
     {.name = "TIME", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output", .summary = "Time of this server", .since = "2.6.0"},
 });
@@ -144,10 +144,10 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
 inline constexpr auto kExportCommands = std::to_array<CommandSpec>({
     {.name = "REPLCONF", .arity = -1, .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy | kNeedsNode, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .summary = "Chooses the file that SYNC sends", .since = "3.0.0",
-     .differs = "Only the options of `redis-cli --rdb`. [Moving out](../operating/moving-out.md)"},
+     .differs = "Only the options of `redis-cli --rdb`. [Moving out](../operating/migration.md#export-to-redis)"},
     {.name = "SYNC", .arity = 1, .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kListens | kExports, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .summary = "Sends one moment of the whole cluster as an RDB file", .since = "1.0.0",
-     .differs = "No stream of writes follows. [Moving out](../operating/moving-out.md)"},
+     .differs = "No stream of writes follows. [Moving out](../operating/migration.md#export-to-redis)"},
 });
 
 inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
@@ -162,10 +162,10 @@ inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
     {.name = "CLUSTERSCAN", .arity = -2, .flags = kReadOnly, .form = CommandForm::kClusterScan, .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kWalk,
      .tips = "nondeterministic_output", .arguments = "cursor [MATCH pattern:pattern] [COUNT count:int] [TYPE type] [SLOT slot:int]",
      .summary = "Keys of the whole cluster, a part with each call", .since = "9.1.0",
-     .differs = "Not in Redis; Valkey has it. [SCAN](clients.md#scan)"},
+     .differs = "Not in Redis; Valkey has it. [SCAN](../using/clients.md#scan)"},
     {.name = "READONLY", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Reads of this connection may be answered by followers", .since = "3.0.0",
-     .differs = "[Reads from followers](clients.md#redirection-and-reads-from-followers). Answers OK in every "
+     .differs = "[Reads from followers](../using/clients.md#read-from-replicas). Answers OK in every "
                 "mode"},
     {.name = "READWRITE", .arity = 1, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Takes READONLY back", .since = "3.0.0",
@@ -177,17 +177,17 @@ inline constexpr auto kTransactionsCommands = std::to_array<CommandSpec>({
      .summary = "Forgets the queued commands", .since = "2.0.0"},
     {.name = "EXEC", .arity = 1, .flags = kNoScript | kLoading | kStale | kSkipSlowlog, .categories = kAclSlow | kAclTransaction, .session = SessionCommand::kExec,
      .summary = "Runs the queued commands as one", .since = "1.2.0",
-     .differs = "[Transactions](clients.md#transactions)"},
+     .differs = "[Transactions](../using/scripts.md#multi-and-watch)"},
     {.name = "MULTI", .arity = 1, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy, .categories = kAclFast | kAclTransaction, .session = SessionCommand::kMulti,
      .summary = "Begins a transaction: the commands that follow are queued", .since = "1.2.0",
-     .differs = "[Transactions](clients.md#transactions)"},
+     .differs = "[Transactions](../using/scripts.md#multi-and-watch)"},
     {.name = "UNWATCH", .arity = 1, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy, .categories = kAclFast | kAclTransaction, .session = SessionCommand::kOther,
      .summary = "Forgets the watched keys", .since = "2.2.0"},
     {.name = "WATCH", .arity = -2, .flags = kNoScript | kLoading | kStale | kFast | kAllowBusy | kNeedsNode, .first_key = 1, .last_key = -1, .step = 1,
      .categories = kAclFast | kAclTransaction, .session = SessionCommand::kWatch,
      .key_flags = "RO", .arguments = "key:key...",
      .summary = "Lets EXEC run only if the keys are unchanged by then", .since = "2.2.0",
-     .differs = "[Transactions](clients.md#transactions)"},
+     .differs = "[Transactions](../using/scripts.md#multi-and-watch)"},
 });
 // clang-format on
 

@@ -11,7 +11,7 @@ namespace cairn::server {
 inline constexpr auto kTraceCommands = std::to_array<CommandSpec>({
     {.name = "CAIRN.TRACE", .arity = -2, .flags = kNoScript, .categories = kAclSlow | kAclConnection, .session = SessionCommand::kWith,
      .arguments = "command [arg]...", .summary = "Runs a command or EXEC, and returns its reply and its steps on all nodes", .since = "7.0.0",
-     .differs = "Not in Redis. [Tracing a command](tracing.md)"},
+     .differs = "Not in Redis. [Tracing a command](../using/lab.md#trace-a-command)"},
 });
 // clang-format on
 

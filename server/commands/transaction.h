@@ -1,4 +1,4 @@
-// WATCH and EXEC as they travel to the leader of their range (docs/internals/decisions/transactions.md).
+// WATCH and EXEC as they travel to the leader of their range (docs/design/transactions.md#watch).
 #pragma once
 
 #include <algorithm>

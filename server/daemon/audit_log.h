@@ -1,4 +1,4 @@
-// `audit.file`: one JSON line for each login, denial and change (docs/operating/access.md).
+// `audit.file`: one JSON line for each login, denial and change (docs/operating/security.md).
 #pragma once
 
 #include <atomic>

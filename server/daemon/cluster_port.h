@@ -1,4 +1,4 @@
-// A node chooses the port that the slot map names (docs/internals/decisions/cluster-port.md).
+// A node chooses the port that the slot map names (docs/design/commands.md#the-cluster-port).
 #pragma once
 
 #include <cstdint>

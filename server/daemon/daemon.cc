@@ -56,7 +56,7 @@ namespace cairn::server {
 namespace {
 
 constexpr Duration kDrainLimit = 2 * kSecond;
-constexpr Duration kLoopWait = kMillisecond;  // docs/internals/decisions/log-writes.md
+constexpr Duration kLoopWait = kMillisecond;  // docs/design/storage.md#wal-writes
 constexpr Duration kFlushLimit = 1500 * kMillisecond;
 constexpr Duration kLoadingPatience = 500 * kMillisecond;
 constexpr Duration kLeaveLimit = 500 * kMillisecond;

@@ -1,5 +1,5 @@
 // The bodies of Prometheus' remote write, versions 1 and 2, and of its remote read: protobuf in snappy's block format
-// (docs/using/prometheus.md). Pure.
+// (docs/using/time-series.md#prometheus-remote-storage). Pure.
 #pragma once
 
 #include <cstdint>

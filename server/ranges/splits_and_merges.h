@@ -1,4 +1,4 @@
-// Splits and merges of the tablets of a node, and the replicas that they make (docs/operating/ranges.md).
+// Splits and merges of the tablets of a node, and the replicas that they make (docs/design/replication.md).
 #pragma once
 
 #include <map>

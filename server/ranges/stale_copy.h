@@ -1,7 +1,7 @@
 // Decides what a leader does for the copy of a follower that lacks room on its disk. Pure.
 //
 // Such a follower gets no entries, so it misses the deletions that would give it room. A snapshot frees that room once
-// it is smaller than the stale copy. docs/internals/decisions/full-followers.md has the reasons.
+// it is smaller than the stale copy. docs/design/replication.md#full-followers has the reasons.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // Runs the commands and scripts of a leader that are too much work for the loop. Each is evaluated in the background
 // (detached_command.h), and proposed as a log entry of its own. A script, or a SORT with a pattern, finds its keys only
 // while it runs. So its run is validated at its end, and from then on it holds these keys like a command that names
-// them (docs/internals/decisions/scripts.md).
+// them (docs/design/commands.md#scripts).
 #pragma once
 
 #include "server/replica/commit/proposal_batcher.h"

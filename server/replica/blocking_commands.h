@@ -1,4 +1,4 @@
-// Serves blocking commands such as BLPOP on the leader of one term (docs/internals/decisions/blocking.md). The client's
+// Serves blocking commands such as BLPOP on the leader of one term (docs/design/commands.md). The client's
 // node sends an attempt. An attempt that finds nothing waits among the BlockedClientQueues until a write of its key
 // wakes it.
 #pragma once

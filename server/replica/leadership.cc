@@ -104,8 +104,8 @@ void Leadership::end(bool same_term) {
   blocking_.answer_dismissed();
 }
 
-// An order of the system range (docs/operating/ranges.md) enters the range's own log first. So every later leader goes
-// on with it, and none follows an older one.
+// An order of the system range (docs/design/replication.md) enters the range's own log first. So every later leader
+// goes on with it, and none follows an older one.
 void Leadership::pursue(const sharding::RangeDescriptor& row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;

@@ -1,4 +1,4 @@
-// The part of a range's leader in two-phase commit (docs/internals/decisions/across-ranges.md). It answers the steps
+// The part of a range's leader in two-phase commit (docs/design/transactions.md). It answers the steps
 // that the origin of a transaction sends, keeps the LockTable, and says which ordinary commands must wait for a lock.
 // The origin is the node of the client. The anchor is the one range whose log entry decides the transaction. Every
 // other range keeps its writes as an intent until it learns that decision.

@@ -1,5 +1,5 @@
 // Reads that this node's replicas answer while they follow, for connections that sent READONLY
-// (docs/internals/decisions/follower-reads.md). Linearizable: the leader is asked how far its log is committed, once
+// (docs/design/replication.md#follower-reads). Linearizable: the leader is asked how far its log is committed, once
 // for all reads of a turn, and a read runs here when that much is applied. Bounded: an answer of the leader is good for
 // some time. The consistency SESSION asks the leader only after the connection has used it, and ONE never does.
 #pragma once

@@ -1,4 +1,4 @@
-// CLIENT TRACKING: which connections of this node cache which keys (docs/internals/decisions/messages.md).
+// CLIENT TRACKING: which connections of this node cache which keys (docs/design/replication.md#pubsub).
 #pragma once
 
 #include <deque>

@@ -1,5 +1,5 @@
 // A cluster client goes by the slot map, and adds up what the nodes say. These rules tell its connections from those
-// of plain clients (docs/internals/decisions/cluster-port.md).
+// of plain clients (docs/design/commands.md#the-cluster-port).
 #pragma once
 
 #include <cstdint>

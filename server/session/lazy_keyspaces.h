@@ -1,4 +1,4 @@
-// A connection may select a number from 1 to 15 that has no keyspace (docs/internals/decisions/vacant-numbers.md).
+// A connection may select a number from 1 to 15 that has no keyspace (docs/design/commands.md#databases-on-demand).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// MULTI, EXEC, DISCARD and WATCH work on the Transaction of a client (docs/internals/decisions/transactions.md).
+// MULTI, EXEC, DISCARD and WATCH work on the Transaction of a client (docs/design/transactions.md#watch).
 #pragma once
 
 #include "server/session/sender.h"

@@ -1,4 +1,4 @@
-// Decides how much use point lookups make of the kernel's page cache (docs/internals/decisions/cold-reads.md).
+// Decides how much use point lookups make of the kernel's page cache (docs/design/storage.md#cold-reads).
 #pragma once
 
 #include <algorithm>

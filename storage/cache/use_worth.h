@@ -13,7 +13,7 @@ namespace cairn::storage {
 // to go for it. The cache counts uses from one look at a block to the next, in which everything in it has its turn;
 // what may go is used at most once meanwhile. M is 2 us where the kernel has the block and 80 where the device is
 // waited for, by the share that the last reads had of either; D is 0.3 us, and U is 1.6 S (measured with rows of 116
-// bytes in blocks of 2 KiB, docs/internals/decisions/cold-reads.md).
+// bytes in blocks of 2 KiB, docs/design/storage.md#cold-reads).
 //
 // Pure. Not thread safe.
 class UseWorth {

@@ -1,4 +1,4 @@
-// One pass over the rows of a tablet that fills DueRows again (docs/internals/decisions/key-counts.md).
+// One pass over the rows of a tablet that fills DueRows again (docs/design/storage.md#key-counts-and-expiry).
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Reads the blocks of rows before their readers run, so that these run only once
-// (docs/internals/decisions/cold-reads.md).
+// (docs/design/storage.md#cold-reads).
 #pragma once
 
 #include <cstdint>

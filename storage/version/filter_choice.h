@@ -1,4 +1,4 @@
-// Decides which sorted runs have their filters in memory (docs/internals/decisions/table-indexes.md).
+// Decides which sorted runs have their filters in memory (docs/design/storage.md#table-indexes).
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Does this node's part of the job in the backup catalog, and begins the jobs that schedules ask for
-// (docs/internals/decisions/backups.md).
+// (docs/design/backups.md#the-backup-job).
 #pragma once
 
 #include "server/backup/backup_uploader.h"

@@ -1,5 +1,5 @@
-// The steps that traced commands have taken on this node (docs/internals/tracing.md). A step is a ProtocolEvent, as the
-// events of a range are. It holds numbers and literals only, so no key and no value can get into a trace.
+// The steps that traced commands have taken on this node (docs/internals/extending.md). A step is a ProtocolEvent, as
+// the events of a range are. It holds numbers and literals only, so no key and no value can get into a trace.
 #pragma once
 
 #include <map>

@@ -1,5 +1,5 @@
 // The state machine of one job that creates, verifies, deletes or restores a backup
-// (docs/internals/decisions/backups.md). The leader of the system range does some stages alone. For the others, each
+// (docs/design/backups.md#the-backup-job). The leader of the system range does some stages alone. For the others, each
 // node gets a share of the ranges. The job is stored in the BackupCatalog, so another leader can go on with it. Pure.
 //
 // Invariant: `attempt` and `restored.epoch` never fall, and a new attempt keeps all of `restored`.

@@ -1,5 +1,5 @@
 // What clients and operators may have made since a backup, and what stands in the way of its restore
-// (docs/internals/decisions/backups.md#undo). `saved` is the directory of the backup, and `live` that of the cluster.
+// (docs/design/backups.md#the-backup-job). `saved` is the directory of the backup, and `live` that of the cluster.
 // Pure.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Decides which backups of a store stay (docs/operating/backups.md#what-a-schedule-keeps). Pure.
+// Decides which backups of a store stay (docs/operating/backups.md#retention). Pure.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// How a cluster goes on after most copies of some ranges are lost for good (docs/operating/repairing.md). Pure.
+// How a cluster goes on after most copies of some ranges are lost for good (docs/operating/troubleshooting.md). Pure.
 //
 // The operator tells every surviving node which nodes are given up. A group that has no majority without them decides
 // by its surviving voters. Each survivor then tells the leader of the system range what it holds, for rows and replicas

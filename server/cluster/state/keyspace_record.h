@@ -39,7 +39,7 @@ struct PrefixRule {
   friend bool operator==(const PrefixRule&, const PrefixRule&) = default;
 };
 
-// How a keyspace is replicated (docs/using/protocols.md).
+// How a keyspace is replicated (docs/using/consistency.md#choose-a-protocol).
 struct Replication {
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   std::optional<AckGate> gate = std::nullopt;

@@ -1,4 +1,4 @@
-// Which choices of a keyspace go together (docs/using/protocols.md). Pure.
+// Which choices of a keyspace go together (docs/using/consistency.md#choose-a-protocol). Pure.
 #pragma once
 
 #include <string>

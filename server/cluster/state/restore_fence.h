@@ -1,5 +1,5 @@
 // The head of the row `b` of the system range: the databases that accept only the writes of a running restore
-// (docs/internals/decisions/backups.md#the-fence). Pure.
+// (docs/design/backups.md#fencing). Pure.
 #pragma once
 
 #include <cstdint>

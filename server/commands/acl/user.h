@@ -1,4 +1,4 @@
-// A user: its logins and its rights (docs/operating/users.md). Pure.
+// A user: its logins and its rights (docs/operating/security.md#users-and-acls). Pure.
 #pragma once
 
 #include <optional>

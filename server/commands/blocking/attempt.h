@@ -1,4 +1,4 @@
-// A blocking command between the node of its client and the leader of its range (docs/internals/decisions/blocking.md).
+// A blocking command between the node of its client and the leader of its range (docs/design/commands.md).
 #pragma once
 
 #include <optional>

@@ -1,5 +1,5 @@
 // The rows of a feed's queues, and the internal commands that bring them into its stream
-// (docs/internals/decisions/feeds.md).
+// (docs/design/replication.md#change-feeds).
 #pragma once
 
 #include <optional>

@@ -1,7 +1,7 @@
 // SCAN and its kin: cursors, options, and the page of one range.
 //
 // A cursor is a position in the order of rows, and nothing is kept for it: slot << 32 | hash32 of the key for SCAN,
-// hash32 of the field for HSCAN (docs/internals/decisions/scan-cursors.md). In a compound keyspace all keys of a tag
+// hash32 of the field for HSCAN (docs/design/commands.md#scan-cursors). In a compound keyspace all keys of a tag
 // have one position, so a page that ends among them names its last row too, and that is kept under a drawn cursor.
 #pragma once
 

@@ -25,7 +25,7 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_move,
      .key_flags = "RW access update", .arguments = "key:key db:int",
      .summary = "Moves a key to another database", .since = "1.0.0",
-     .differs = "Needs [databases](keyspaces.md#databases)"},
+     .differs = "Needs [databases](../using/keyspaces.md#databases)"},
     {.name = "OBJECT", .arity = -2, .flags = kReadOnly | kKeepsIdle, .first_key = 2, .last_key = 2, .step = 1,
      .categories = kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_object>,
      .session = SessionCommand::kContainer, .summary = "Facts about the value of a key", .since = "2.2.3"},

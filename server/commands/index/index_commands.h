@@ -20,7 +20,7 @@ constexpr CommandSpec index_command(std::string_view name, int arity, uint64_t a
                    .summary = summary,
                    .since = "1.0.0",
                    .differs = name == "FT.CREATE" || name == "FT.SEARCH" || name == "FT.AGGREGATE"
-                                  ? "Without ranking and stemming. [Search](search.md)"
+                                  ? "Without ranking and stemming. [Search](../using/search.md)"
                                   : ""};
   spec.level = level;
   return spec;

@@ -1,4 +1,4 @@
-// The one hook that keeps indexes in step (docs/internals/decisions/indexes.md). It is told which rows an evaluation
+// The one hook that keeps indexes in step (docs/design/indexes.md). It is told which rows an evaluation
 // writes, and adds index rows to the same effects. No command knows of it.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The vectors of one field in one range, packed in the memory of its leader (docs/internals/decisions/vectors.md).
+// The vectors of one field in one range, packed in the memory of its leader (docs/design/indexes.md#vectors).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// All PackedVectors of one range, while one Evaluator leads it (docs/internals/decisions/vectors.md).
+// All PackedVectors of one range, while one Evaluator leads it (docs/design/indexes.md#vectors).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// A path into a JSON document, in either of its two syntaxes (docs/using/json.md).
+// A path into a JSON document, in either of its two syntaxes (docs/using/data-types.md#json).
 #pragma once
 
 #include <cstdint>

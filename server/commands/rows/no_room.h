@@ -1,4 +1,4 @@
-// Why a range stores no more data, and what may still be done then (docs/operating/repairing.md). Pure.
+// Why a range stores no more data, and what may still be done then (docs/operating/troubleshooting.md). Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // What evaluations and nodes tell the connections of the cluster, and each other
-// (docs/internals/decisions/messages.md).
+// (docs/design/replication.md#pubsub).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// A script on its way to the leader of its range (docs/internals/decisions/scripts.md). It carries its text, so no
+// A script on its way to the leader of its range (docs/design/commands.md#scripts). It carries its text, so no
 // leader can lack that, and no second attempt can overtake other commands of the connection.
 #pragma once
 

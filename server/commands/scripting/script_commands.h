@@ -41,10 +41,10 @@ inline constexpr auto kScriptCommands = std::to_array<CommandSpec>({
     script_command("FCALL_RO", "function numkeys:int [key:key]... [arg]...", "Runs a function that only reads", "7.0.0"),
     {.name = "FUNCTION", .arity = -2, .flags = 0, .form = CommandForm::kFunction, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about libraries of functions", .since = "7.0.0",
-     .differs = "Libraries belong to the whole cluster. [Scripts](scripts.md)"},
+     .differs = "Libraries belong to the whole cluster. [Scripts](../using/scripts.md)"},
     {.name = "SCRIPT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about scripts", .since = "2.6.0",
-     .differs = "LOAD, FLUSH and KILL reach all nodes. [Scripts](scripts.md)"},
+     .differs = "LOAD, FLUSH and KILL reach all nodes. [Scripts](../using/scripts.md)"},
 });
 // clang-format on
 

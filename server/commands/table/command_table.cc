@@ -1,4 +1,4 @@
-// All commands in one table, made of those of the families: dispatch, COMMAND and docs/using/commands.md lean on it.
+// All commands in one table, made of those of the families: dispatch, COMMAND and docs/reference/commands.md use it.
 #include <algorithm>
 #include <array>
 #include <numeric>

@@ -56,12 +56,12 @@ They answer as that version does, errors included, but for the [differences](#di
 `test/process/commands/differential.py` compares both. All other commands get `ERR unknown command`.
 
 `COMMAND DOCS name`, or `help name` in redis-cli, shows the arguments and purpose of a command.
-[clients.md](clients.md) has transactions, SCAN, commands on several keys, limits and errors.
+See also [Clients](../using/clients.md), [Transactions](../using/scripts.md) and [Limits](../limits.md).
 
 | scope | the command |
 | --- | --- |
-| keys | is atomic, with [any keys of one keyspace](clients.md#several-keys) |
-| parts | is atomic too, but [may go in parts](clients.md#several-keys); TS.MADD always does |
+| keys | is atomic, with [any keys of one keyspace](../using/scripts.md#multi-key-commands) |
+| parts | is atomic too, but [may go in parts](../using/scripts.md#multi-key-commands); TS.MADD always does |
 | cluster | asks all ranges |
 | node | is answered by the node of the connection |
 )";

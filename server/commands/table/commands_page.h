@@ -1,4 +1,4 @@
-// docs/using/commands.md, out of the command table.
+// docs/reference/commands.md, out of the command table.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// A command that is blocked on keys of several slots (docs/internals/decisions/across-ranges.md).
+// A command that is blocked on keys of several slots (docs/design/transactions.md).
 #pragma once
 
 #include "server/coordination/blocking/blocked_connections.h"

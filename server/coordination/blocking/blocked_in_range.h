@@ -1,4 +1,4 @@
-// A command that is blocked on keys of one range (docs/internals/decisions/blocking.md).
+// A command that is blocked on keys of one range (docs/design/commands.md#blocking-commands).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// Keeps one keyspace within its size limit, as far as that is up to this node (docs/internals/decisions/eviction.md).
+// Keeps one keyspace within its size limit, as far as that is up to this node (docs/design/storage.md#eviction).
 // It weighs the ranges that are led here, tells the other nodes, walks through the keys, and evicts the worst ones.
 #pragma once
 

@@ -1,5 +1,5 @@
 // Compares the size of a keyspace with its limit, and says what follows for this node: how much it evicts, and whether
-// writes run, wait or are refused (docs/internals/decisions/eviction.md). Pure.
+// writes run, wait or are refused (docs/design/storage.md#eviction). Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Goes round and round through the keys of the ranges that a node leads in one keyspace, and chooses the victims of
-// each sample (docs/internals/decisions/eviction.md). It is given the pages that it asks for. Pure.
+// each sample (docs/design/storage.md#eviction). It is given the pages that it asks for. Pure.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
-// Sessions without a socket, for the commands that an operator sends to the admin API (docs/operating/console.md). Each
-// lives for one request. It is a client like any other: it needs the password, is counted, and can be paused.
+// Sessions without a socket, for the commands that an operator sends to the admin API (docs/operating/monitoring.md).
+// Each lives for one request. It is a client like any other: it needs the password, is counted, and can be paused.
 #pragma once
 
 #include <cstddef>

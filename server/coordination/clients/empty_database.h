@@ -1,4 +1,4 @@
-// What reads see in a database number that has no keyspace yet (docs/internals/decisions/vacant-numbers.md).
+// What reads see in a database number that has no keyspace yet (docs/design/commands.md#databases-on-demand).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Holds a flush or the deletion of a keyspace back until a backup has its keys (docs/internals/decisions/backups.md).
+// Holds a flush or the deletion of a keyspace back until a backup has its keys (docs/design/backups.md#the-backup-job).
 #pragma once
 
 #include <functional>

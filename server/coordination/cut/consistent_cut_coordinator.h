@@ -1,5 +1,5 @@
 // Takes cuts. A cut is a consistent snapshot of the whole cluster, for an export or a backup
-// (docs/internals/decisions/cut.md). The coordinator locks every range against writes for an instant, and each leader
+// (docs/design/backups.md). The coordinator locks every range against writes for an instant, and each leader
 // puts a mark into its log. Every replica that applies the mark keeps an image of its rows, and is a holder of the cut.
 //
 // Invariant: a cut is reported only if all ranges with a leader were locked at one moment, and none had an intent then.

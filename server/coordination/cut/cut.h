@@ -1,5 +1,5 @@
 // Describes a cut, a consistent snapshot of the whole cluster: where it lies in the log of each range, and which nodes
-// hold the rows (docs/internals/decisions/cut.md). Pure.
+// hold the rows (docs/design/backups.md#consistent-snapshots). Pure.
 #pragma once
 
 #include <optional>

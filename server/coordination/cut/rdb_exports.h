@@ -1,5 +1,5 @@
 // Sends snapshots of the cluster (cuts) as RDB files to the connections that ask with SYNC
-// (docs/internals/decisions/cut.md#exports).
+// (docs/design/backups.md#exports).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// The steps that bring the changes of a range into the stream of its feed (docs/internals/decisions/feeds.md).
+// The steps that bring the changes of a range into the stream of its feed (docs/design/replication.md#change-feeds).
 // IndexMaintenance schedules them, as it does those of the outboxes. All progress is in the ranges' rows.
 #pragma once
 

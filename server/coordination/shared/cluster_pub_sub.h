@@ -1,5 +1,5 @@
 // Carries notices between the nodes: who subscribes to what, published messages, and changed keys for client-side
-// caches (docs/internals/decisions/messages.md).
+// caches (docs/design/replication.md#pubsub).
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// Tells each replica which data import is active in its keyspace (docs/internals/decisions/imports.md#the-fence).
+// Tells each replica which data import is active in its keyspace (docs/design/backups.md#fencing).
 #pragma once
 
 #include <map>

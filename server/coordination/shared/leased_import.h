@@ -1,6 +1,6 @@
 // Which data import is active in a keyspace, for commands that do not run on the leader of a range: those at the
 // coordinator of a transaction across ranges, and those in a convergent range
-// (docs/internals/decisions/imports.md#the-fence).
+// (docs/design/backups.md#fencing).
 #pragma once
 
 #include "server/commands/import.h"

@@ -1,5 +1,5 @@
 // One attempt of a transaction across ranges, on its origin, the node of the client
-// (docs/internals/decisions/across-ranges.md). The attempt locks its keys and gathers their rows, evaluates the
+// (docs/design/transactions.md). The attempt locks its keys and gathers their rows, evaluates the
 // commands, and commits in two rounds. First every range but one keeps its writes as an intent. Then the remaining
 // range, the anchor, commits its own writes together with the decision. An attempt that writes nothing only releases
 // its locks.

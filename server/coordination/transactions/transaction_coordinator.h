@@ -1,5 +1,5 @@
 // Runs the transactions across ranges whose clients are connected to this node
-// (docs/internals/decisions/across-ranges.md). It puts transactions that want the same hot key, or come in one
+// (docs/design/transactions.md). It puts transactions that want the same hot key, or come in one
 // pipeline, into a group that shares one set of locks. It begins attempts of each group until one ends it, and delivers
 // the replies.
 #pragma once

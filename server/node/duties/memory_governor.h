@@ -1,5 +1,5 @@
-// Keeps a node within its memory budget (docs/operating/memory.md). It measures the consumers that make no reservation,
-// trims the log entries that replicas keep for followers, and gives the block cache what is left.
+// Keeps a node within its memory budget (docs/operating/hardware.md). It measures the consumers that make no
+// reservation, trims the log entries that replicas keep for followers, and gives the block cache what is left.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
-// present replicas before it is destroyed (docs/using/convergent.md#a-replica-that-was-replaced).
+// present replicas before it is destroyed (docs/using/convergent.md#repair-and-deletion).
 //
 // Its rows also hold values whose deletion the others have purged meanwhile. So the replaced replica reads each key
 // from all present ones. It hands over a value that they lack only if the value was written after they began to miss

@@ -1,4 +1,4 @@
-// Decides when the writes of a range wait for the publisher of its feed (docs/internals/decisions/feeds.md). Pure.
+// Decides when the writes of a range wait for the publisher of its feed (docs/design/replication.md). Pure.
 #pragma once
 
 #include <algorithm>

@@ -1,5 +1,5 @@
 // What the leader of a range knows of the changes that wait for the stream of its keyspace's feed
-// (docs/internals/decisions/feeds.md). It adds the events of each log entry to that entry, as rows of the range's
+// (docs/design/replication.md#change-feeds). It adds the events of each log entry to that entry, as rows of the range's
 // queue.
 #pragma once
 

@@ -1,6 +1,6 @@
 // An index in memory of the intents (prepared writes of transactions) and commit decisions among the applied rows of a
 // replica. A new leader rebuilds its locks from it, and a follower learns from it which keys it must not serve
-// (docs/internals/decisions/across-ranges.md). Pure.
+// (docs/design/transactions.md). Pure.
 #pragma once
 
 #include <map>

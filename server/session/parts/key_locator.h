@@ -43,7 +43,7 @@ class KeyLocator {
   // Whether keys of several ranges of this keyspace can be used together, in a transaction across ranges.
   bool joins_ranges(KeyspaceId keyspace) const;
   // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
-  // (docs/internals/decisions/sole-range.md).
+  // (docs/design/transactions.md#single-range-keyspaces).
   bool has_sole_range(KeyspaceId keyspace) const;
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
   bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }

@@ -1,4 +1,4 @@
-// The cluster as a Sentinel client sees it: one master, its replicas, and their sentinels (docs/using/sentinel.md).
+// The cluster as a Sentinel client sees it: one master, its replicas, and their sentinels (docs/using/clients.md).
 // Every node takes writes, so each one names itself as the master while it is well. Pure.
 #pragma once
 

@@ -1,4 +1,4 @@
-// What one master has sent, on disk: its full copy, and after that its commands (docs/internals/decisions/imports.md).
+// What one master has sent, on disk: its full copy, and after that its commands (docs/design/backups.md#imports).
 #pragma once
 
 #include <atomic>

@@ -1,4 +1,4 @@
-// The keyspaces that follow one import, as the importer sees them (docs/internals/decisions/imports.md).
+// The keyspaces that follow one import, as the importer sees them (docs/design/backups.md#imports).
 #pragma once
 
 #include <optional>

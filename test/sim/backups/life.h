@@ -1,4 +1,4 @@
-// A backup and its restore under faults (docs/internals/simulation.md#backups).
+// A backup and its restore under faults (docs/internals/simulation.md#modes).
 #pragma once
 
 #include "test/sim/life.h"

@@ -85,7 +85,7 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
   if (failure.text == server::kClientClosed && (allowance_.withdrawal || saw_transfer())) return;
   if (allowance_.session_ends && failure.text.contains("has served this session is gone")) return;
   if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
-  // docs/operating/ranges.md lets a merge break the flush of a node that has not learned of it in time.
+  // docs/operating/placement.md lets a merge break the flush of a node that has not learned of it in time.
   if (trial_.is(kMeanwhile, "merge") && trial_.is(kDoor, "loading node") &&
       failure.text.contains("ranges have split or merged") && std::ranges::any_of(unit, &Command::flushes))
     return;

@@ -1,5 +1,5 @@
 // `cairn-sim --sizes`: what clusters of several sizes cost while they are idle, and how they recover from the loss of a
-// node and of a zone (docs/operating/limits-of-size.md).
+// node and of a zone (docs/reference/benchmarks.md).
 #pragma once
 
 #include <cstdint>

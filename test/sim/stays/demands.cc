@@ -54,7 +54,7 @@ std::string Demands::where(const Sample& sample) const {
 
 // ---- Clients are served. ----
 
-// The system range and convergent ranges keep no receipts (docs/internals/decisions/indeterminate.md). So nobody can
+// The system range and convergent ranges keep no receipts (docs/design/replication.md#writes-in-doubt). So nobody can
 // tell what became of their writes when a connection breaks.
 bool Demands::counts_as_failure(const Exchange& exchange) const {
   const bool has_receipt = exchange.work != Exchange::Work::kSystem && !is_convergent(cluster_.shape().protocol);

@@ -22,7 +22,7 @@ namespace {
 // What stands between the two marks.
 std::string documented(const std::string& page, const std::string& name) {
   std::stringstream text;
-  text << std::ifstream(cairn::test::in_source_tree("docs/operating/") + page).rdbuf();
+  text << std::ifstream(cairn::test::in_source_tree("docs/reference/") + page).rdbuf();
   const std::string all = text.str(), begin = "<!-- cairnd dump " + name + " -->\n";
   const size_t at = all.find(begin);
   REQUIRE(at != std::string::npos);
@@ -35,12 +35,12 @@ std::string documented(const std::string& page, const std::string& name) {
 std::string mends(const std::string& page, const std::string& name) {
   const std::string mark = "/^<!-- cairnd dump " + name + "/";
   return "cairnd dump " + name + " | sed -i -e '" + mark + ",/^<!-- end/{//!d}' -e '" + mark +
-         "r /dev/stdin' docs/operating/" + page + " mends it";
+         "r /dev/stdin' docs/reference/" + page + " mends it";
 }
 
 }  // namespace
 
-TEST_CASE("docs/operating/configuration.md has the keys, docs/operating/admin-api.md the operations") {
+TEST_CASE("docs/reference/configuration.md has the keys, docs/reference/admin-api.md the operations") {
   {
     INFO(mends("configuration.md", "keys"));
     CHECK(documented("configuration.md", "keys") == key_table());
@@ -49,17 +49,17 @@ TEST_CASE("docs/operating/configuration.md has the keys, docs/operating/admin-ap
   CHECK(documented("admin-api.md", "routes") == route_table());
 }
 
-TEST_CASE("docs/operating/upgrading.md has the features of each level") {
-  INFO(mends("upgrading.md", "levels"));
-  CHECK(documented("upgrading.md", "levels") == level_table());
+TEST_CASE("docs/reference/levels.md has the features of each level") {
+  INFO(mends("levels.md", "levels"));
+  CHECK(documented("levels.md", "levels") == level_table());
 }
 
-TEST_CASE("docs/operating/command-line.md has the commands") {
+TEST_CASE("docs/reference/command-line.md has the commands") {
   INFO(mends("command-line.md", "command-line"));
   CHECK(documented("command-line.md", "command-line") == command_line_table(all_commands()));
 }
 
-TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") {
+TEST_CASE("docs/reference/metrics.md has the metrics of a node in a cluster") {
   test::NodeHarness nodes;
   NodeOptions first = test::NodeHarness::options("one"), second = test::NodeHarness::options("two");
   first.bootstrap = true;
@@ -100,6 +100,6 @@ TEST_CASE("docs/operating/admin-api.md has the metrics of a node in a cluster") 
   INFO(
       "curl -s http://127.0.0.1:8379/metrics, of a demo with --tls and a socket thread that has served a "
       "command, | "
-      << mends("admin-api.md", "metrics"));
-  CHECK(documented("admin-api.md", "metrics") == metric_table(metrics_page(sources, host_facts("/"))));
+      << mends("metrics.md", "metrics"));
+  CHECK(documented("metrics.md", "metrics") == metric_table(metrics_page(sources, host_facts("/"))));
 }

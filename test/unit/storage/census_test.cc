@@ -446,7 +446,7 @@ struct ManyExpiring : Counted {
 
 }  // namespace
 
-// `test_storage -s "rows that far exceed*"` prints the figure that docs/operating/limits-of-size.md gives.
+// `test_storage -s "rows that far exceed*"` prints the cost of the scans in docs/limits.md#expiring-keys.
 TEST_CASE("rows that far exceed the index of due rows expire within few passes") {
   constexpr uint64_t kRows = 150'000, kLifeMs = 2'000'000;
   ManyExpiring f(1);

@@ -259,7 +259,7 @@ TEST_CASE("a compaction closes its tables at the limit of rows, and a start open
   CHECK(f.tablet(2)->stats().corrupt);
 }
 
-// `test_storage -s "indexes and filters take*"` prints the shares that docs/operating/memory.md gives.
+// `test_storage -s "indexes and filters take*"` prints the shares behind docs/operating/hardware.md.
 TEST_CASE("indexes and filters take a small share of the files") {
   const auto [kind, rows, small_max, large_max] =
       GENERATE(table<SizedValues, uint64_t, double, double>({{SizedValues::kRandom1000, 20'000, 0.5, 0.35},

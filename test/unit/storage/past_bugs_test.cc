@@ -1,5 +1,5 @@
 // Faults that earlier engines shipped with, each staged here as far as this engine could have it. The numbers are those
-// of docs/internals/past-bugs.md, which also says which cannot exist here.
+// of docs/internals/testing.md, which also says which cannot exist here.
 #include <catch2/catch.hpp>
 
 #include <ranges>

@@ -1,4 +1,4 @@
-// Which series a search wants, by their labels (docs/using/series-queries.md). Pure.
+// Which series a search wants, by their labels (docs/using/time-series.md#query-by-label). Pure.
 #pragma once
 
 #include <cstdint>

@@ -394,10 +394,10 @@ TEST_CASE("COMMAND GETKEYSANDFLAGS") {
   CHECK(ask({"PING", "x"}) == err("The command has no key arguments"));
 }
 
-TEST_CASE("docs/using/commands.md is what the command table says") {
+TEST_CASE("docs/reference/commands.md is what the command table says") {
   std::stringstream text;
-  text << std::ifstream(cairn::test::in_source_tree("docs/using/commands.md")).rdbuf();
-  INFO("cairnd dump commands > docs/using/commands.md mends it");
+  text << std::ifstream(cairn::test::in_source_tree("docs/reference/commands.md")).rdbuf();
+  INFO("cairnd dump commands > docs/reference/commands.md mends it");
   CHECK(text.str() == commands_page());
 }
 
