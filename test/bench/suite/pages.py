@@ -1,16 +1,14 @@
 """Writes results into the benchmarks page, the README and its chart."""
 import dataclasses
 import pathlib
-import re
 from statistics import geometric_mean
 
 from . import tables
 from .chart import Panel, chart
-from .markdown import number, rows_of, table, with_block
+from .markdown import rows_of, table, with_block
 from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
 PERFORMANCE, README, CHART = "docs/reference/benchmarks.md", "README.md", "docs/pictures/speed.svg"
-OF_PACKAGE = "ratio of the package"
 TITLE = "Cairn's throughput compared with Redis, Valkey and etcd"
 RATIO = ("A ratio is Cairn's throughput divided by the other server's, so below 1 Cairn is slower. The servers take turns in\n"
          "rounds, and each figure is the median of the rounds' ratios. A command counts as a win or a loss only if all rounds\n"
@@ -18,37 +16,37 @@ RATIO = ("A ratio is Cairn's throughput divided by the other server's, so below 
 README_COMMANDS = ("SET, no pipeline", "SET", "GET", "INCR", "ZINCRBY", "ZRANGE")
 
 
-def panel_of(title: str, other: str, cells: dict[str, str]) -> Panel:
-    """Reads the cells that tables.with_spread() has written."""
-    numbers = {name: [float(word.replace(",", "")) for word in re.findall(r"[\d.,]+", cell)] for name, cell in cells.items()}
+def panel_of(title: str, other: str, rows: dict[str, dict[str, str]], column: str = tables.RATIO) -> Panel:
+    """Reads the cells that tables.ratio_cells() has written."""
+    numbers = {name: [float(row[heading].replace(",", "")) for heading in tables.ratio_headings(column) if row.get(heading)] for name, row in rows.items()}
     return Panel(title, other, {name: found[0] for name, found in numbers.items()}, {name: (min(found), max(found)) for name, found in numbers.items()})
 
 
-def commands(page: str, places: tuple[str, ...], title: str, column: str = "ratio") -> Panel:
+def commands(page: str, places: tuple[str, ...], title: str, column: str = tables.RATIO) -> Panel:
     rows = [row for place in places for row in rows_of(page, place) if row.get(column)]
-    rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(side) for row in rows)]
-    return panel_of(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals), {row["command"]: row[column] for row in rows})
+    rivals = [side for side in (REDIS_8, VALKEY_9) if any(row.get(tables.rate_heading(side)) for row in rows)]
+    return panel_of(title, ("the faster of " if len(rivals) > 1 else "") + " and ".join(rivals), {row["command"]: row for row in rows}, column)
 
 
 def writes(page: str, title: str, side: str = CAIRN) -> Panel:
     names = {f"{side}, {tables.ON_ONE_NODE}": "all on one node", f"{side}, {tables.KNOWING_LEADERS}": "cluster clients"}
-    return panel_of(title, ETCD, {names[row["three nodes"]]: row["ratio"] for row in rows_of(page, "etcd") if row["three nodes"] in names and row.get("ratio")})
+    return panel_of(title, ETCD, {names[row["three nodes"]]: row for row in rows_of(page, "etcd") if row["three nodes"] in names and row.get(tables.RATIO)})
 
 
 def spread(panel: Panel) -> list[str]:
-    ends = [f"{number(panel.ratios[name])} ({name})" for name in (pick(panel.ratios, key=panel.ratios.__getitem__) for pick in (min, max))]
+    ends = [text for name in (pick(panel.ratios, key=panel.ratios.__getitem__) for pick in (min, max)) for text in (f"{panel.ratios[name]:,.2f}", name)]
     wins, losses = len(panel.wins()), len(panel.losses())
-    return [panel.title, panel.other, f"{geometric_mean(panel.ratios.values()):.2f}", *ends, f"{wins}, {len(panel.ratios) - wins - losses}, {losses}"]
+    return [panel.title, panel.other, f"{geometric_mean(panel.ratios.values()):.2f}", *ends, *map(str, (wins, len(panel.ratios) - wins - losses, losses))]
 
 
 def headline(page: str) -> str:
     """The range of every table in which the benchmarks page compares Cairn with another server."""
     panels = [writes(page, "the package on three nodes, 64 clients that write", PACKAGE),
-              commands(page, ("one-node", "more"), "the package on one node, all measured commands", OF_PACKAGE),
+              commands(page, ("one-node", "more"), "the package on one node, all measured commands", tables.PACKAGE_RATIO),
               writes(page, "the plain build on three nodes"),
               commands(page, ("one-node",), f"the plain build on one node, common commands under `{REDIS_BENCHMARK}`"),
               commands(page, ("more",), "the plain build on one node, further commands")]
-    figures = table(["setup", "compared with", "geometric mean", "lowest ratio", "highest ratio", "wins, ties, losses"],
+    figures = table(["setup", "compared with", "geometric mean", "lowest ratio", "worst case", "highest ratio", "best case", "wins", "ties", "losses"],
                     [spread(panel) for panel in panels if panel.ratios])
     return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
 
@@ -56,8 +54,9 @@ def headline(page: str) -> str:
 def rates(page: str) -> str:
     """A few absolute rates and latencies from the benchmarks page."""
     sides = (CAIRN, REDIS_8, VALKEY_9)
-    one_node = [[row["command"], *map(row.get, sides)] for row in rows_of(page, "one-node") if row["command"] in README_COMMANDS]
-    three_nodes = [[row["three nodes"], row.get("64 clients"), row.get("median ms of one client")]
+    one_node = [[row["command"], *(row.get(tables.rate_heading(side)) for side in sides)]
+                for row in rows_of(page, "one-node") if row["command"] in README_COMMANDS]
+    three_nodes = [[row["three nodes"], row.get(tables.MANY_CLIENTS_RATE), row.get(tables.ONE_CLIENT_LATENCY)]
                    for row in rows_of(page, "etcd") if row["three nodes"] in (ETCD, f"{CAIRN}, {tables.ON_ONE_NODE}")]
     return "\n\n".join([table(["one node, thousands of commands per second", *sides], one_node),
                         table(["three nodes", "thousands of writes per second, 64 clients", "median latency in ms, one client"], three_nodes)])
@@ -68,7 +67,7 @@ def summaries(page: str, readme: str) -> dict[str, str]:
     three, one = "three nodes, 64 clients that write", "one node, 50 clients, pipeline 16; every write is synced"
     drawn = [package if package.ratios else plain for package, plain in (
         (writes(page, f"The package on {three}", PACKAGE), writes(page, three.capitalize())),
-        (commands(page, ("one-node",), f"The package on {one}", OF_PACKAGE), commands(page, ("one-node",), one.capitalize())))]
+        (commands(page, ("one-node",), f"The package on {one}", tables.PACKAGE_RATIO), commands(page, ("one-node",), one.capitalize())))]
     if not all(panel.ratios for panel in drawn):
         return {}
     readme = with_block(readme, "rates", rates(page))

@@ -10,6 +10,16 @@ from .standard.counts import WAYS
 from .standard.three_nodes import ALONE, DEEP, FORWARDED, MANY, SHALLOW, at_depth
 
 ON_ONE_NODE, KNOWING_LEADERS = "all clients on one node", "clients that know the leaders"
+RATIO, PACKAGE_RATIO = "ratio", "package ratio"
+MANY_CLIENTS_RATE, ONE_CLIENT_LATENCY = "64 clients (k ops/s)", "one client, median (ms)"
+
+
+def rate_heading(side: str) -> str:
+    return f"{side} (k ops/s)"
+
+
+def ratio_headings(name: str = RATIO) -> list[str]:
+    return [name, f"lowest {name}", f"highest {name}"]
 
 
 def thousands(cell: Cell, side: str) -> str | None:
@@ -21,12 +31,12 @@ def rate_and_time(cell: Cell, side: str) -> list[str | None]:
     return [thousands(cell, side), number(middle(cell, side, "cpu_us"))]
 
 
-def with_spread(cell: Cell, ours: str, theirs: str | None, figure: str = "rps") -> str | None:
-    """The median of the rounds' ratios, and behind it the lowest and the highest of them."""
+def ratio_cells(cell: Cell, ours: str, theirs: str | None, figure: str = "rps") -> Row:
+    """The median, the lowest and the highest of the rounds' ratios. A single round has only the median."""
     values = ratios(cell, ours, theirs, figure) if ours in cell and theirs is not None and theirs in cell else []
     if len(values) < 2:
-        return number(values[0]) if values else None
-    return f"{number(median(values))} ({number(min(values))} to {number(max(values))})"
+        return [number(values[0]) if values else None, None, None]
+    return [number(median(values)), number(min(values)), number(max(values))]
 
 
 def by_command(result: Result) -> Iterator[tuple[str, Cell]]:
@@ -39,14 +49,14 @@ def by_command(result: Result) -> Iterator[tuple[str, Cell]]:
 
 def beside_redis(result: Result) -> str:
     sides = (CAIRN, REDIS_8, VALKEY_9, REDIS_7)
-    return table(["command", "ratio of the package", "ratio", *sides],
-                 [[title, *(with_spread(cell, ours, fastest(cell)) for ours in (PACKAGE, CAIRN)), *(thousands(cell, side) for side in sides)]
+    return table(["command", *map(rate_heading, sides), *ratio_headings(), *ratio_headings(PACKAGE_RATIO)],
+                 [[title, *(thousands(cell, side) for side in sides), *ratio_cells(cell, CAIRN, fastest(cell)), *ratio_cells(cell, PACKAGE, fastest(cell))]
                   for title, cell in by_command(result)])
 
 
 def pairs(result: Result, ours: str, theirs: str, their_title: str) -> str:
-    return table(["command", "ratio", ours, "us", their_title, "us"],
-                 [[title, with_spread(cell, ours, theirs), *rate_and_time(cell, ours), *rate_and_time(cell, theirs)] for title, cell in by_command(result)])
+    return table(["command", rate_heading(ours), f"{ours}, CPU (µs)", rate_heading(their_title), f"{their_title}, CPU (µs)", *ratio_headings()],
+                 [[title, *rate_and_time(cell, ours), *rate_and_time(cell, theirs), *ratio_cells(cell, ours, theirs)] for title, cell in by_command(result)])
 
 
 def beside_etcd(result: Result) -> str:
@@ -54,32 +64,33 @@ def beside_etcd(result: Result) -> str:
     titles = {ETCD: ETCD}
     for side in (PACKAGE, CAIRN, BEFORE):
         titles |= {side: f"{side}, {ON_ONE_NODE}", knowing_leaders(side): f"{side}, {KNOWING_LEADERS}"}
-    rows = [[title, None if side == ETCD else with_spread(many, side, ETCD), *rate_and_time(many, side), number(middle(alone, side, "p50_ms"))]
+    rows = [[title, *rate_and_time(many, side), number(middle(alone, side, "p50_ms")), *ratio_cells(many, side, None if side == ETCD else ETCD)]
             for side, title in titles.items() if side in many or side in alone]
-    return table(["three nodes", "ratio", "64 clients", "us", "median ms of one client"], rows)
+    return table(["three nodes", MANY_CLIENTS_RATE, "CPU (µs)", ONE_CLIENT_LATENCY, *ratio_headings()], rows)
 
 
 def forwarded(result: Result) -> str:
     cell = result.cell(FORWARDED)
-    rows = [[side, with_spread(cell, at_depth(side, DEEP), at_depth(side, SHALLOW), "first_cpu_us"),
-             *(number(middle(cell, at_depth(side, depth), figure)) for figure in ("first_cpu_us", "cpu_us") for depth in (SHALLOW, DEEP))]
+    columns = [(f"{where}, pipeline {depth:,} (µs)", figure, depth)
+               for where, figure in (("client's node", "first_cpu_us"), ("all nodes", "cpu_us")) for depth in (SHALLOW, DEEP)]
+    rows = [[side, *(number(middle(cell, at_depth(side, depth), figure)) for _, figure, depth in columns),
+             *ratio_cells(cell, at_depth(side, DEEP), at_depth(side, SHALLOW), "first_cpu_us")]
             for side in (CAIRN, BEFORE) if at_depth(side, DEEP) in cell]
-    return table(["us for a forwarded GET", "ratio", f"the client's node, pipeline {SHALLOW}", f"{DEEP:,}",
-                  f"all nodes, pipeline {SHALLOW}", f"{DEEP:,}"], rows)
+    return table(["CPU time per forwarded GET", *(heading for heading, _, _ in columns), *ratio_headings()], rows)
 
 
 def engines(result: Result) -> str:
     sides = tuple(engine.ENGINES.values())
     others = tuple(side for side in sides if side != CAIRN)
-    return table(["load", "name", "ratio", *sides],
-                 [[text, f"`{name}`", with_spread(result.cell(name), CAIRN, fastest(result.cell(name), others)),
-                   *(thousands(result.cell(name), side) for side in sides)]
+    return table(["workload", "name", *map(rate_heading, sides), *ratio_headings()],
+                 [[text, f"`{name}`", *(thousands(result.cell(name), side) for side in sides),
+                   *ratio_cells(result.cell(name), CAIRN, fastest(result.cell(name), others))]
                   for name, text in engine.WORKLOADS.items() if name in result.cells])
 
 
 def counted(result: Result) -> str:
     columns = [("instructions", way, 0) for way in WAYS] + [("allocations", way, 2) for way in WAYS] + [("log_bytes", WAYS[0], 0)]
-    return table(["command", "instructions", "forwarded", "allocations", "forwarded", "log bytes"],
+    return table(["command", "instructions", "instructions, forwarded", "allocations", "allocations, forwarded", "log bytes"],
                  [[command, *(number(cell[way][0].get(figure), digits) for figure, way, digits in columns)] for command, cell in result.cells.items()])
 
 
@@ -109,7 +120,7 @@ def setting(results: list[Result]) -> str:
     for result in results:
         for name, value in result.setting.items():
             values.setdefault(name, {})[value] = None
-    return table(["measured with", "which is"], [[name, "; ".join(found)] for name, found in values.items()])
+    return table(["component", "model or version"], [[name, "; ".join(found)] for name, found in values.items()])
 
 
 STANDARD: dict[str, Callable[[Result], str]] = {
@@ -117,7 +128,7 @@ STANDARD: dict[str, Callable[[Result], str]] = {
     "cluster": lambda result: pairs(result, CAIRN, BEFORE, BEFORE),
     "etcd": beside_etcd,
     "forwarding": forwarded,
-    "uring": lambda result: pairs(result, NO_URING, CAIRN, "with it"),
+    "uring": lambda result: pairs(result, NO_URING, CAIRN, "with io_uring"),
     "counts": counted,
     "more": beside_redis,
     "engine": engines,

@@ -57,12 +57,12 @@ def writing(workspace):
     kept = [Result.load(tree / "kept", name) for name in ("one-node", "etcd", "engine")]
     pages.write(tree, kept)
     page, readme = ((tree / name).read_text() for name in (pages.PERFORMANCE, pages.README))
-    expect(page.count("| SET | 1.25 (1.00 to 2.00) | 300 | 100 | 200 |\n") == 1, "the row of SET")
+    expect(page.count("| SET | 300 | 100 | 200 | 1.25 | 1.00 | 2.00 |\n") == 1, "the row of SET")
     expect("| before, all" in tables.table_of(kept[1]) and "| before, all" not in page, "an older build is printed, but not written")
-    expect("| Cairn, clients that know the leaders | 7.00 | 56.0 | 17.86 |\n" in page, "the row of cluster clients")
+    expect("| Cairn, clients that know the leaders | 56.0 | 17.86 | 7.00 |\n" in page, "the row of cluster clients")
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
-    expect("| 1.25 | 1.25 (SET) | 1.25 (SET) | 0, 3, 0 |" in readme, "a ratio whose spread reaches 1 is a tie")
-    expect("| etcd | 5.29 | 4.00 (all on one node) | 7.00 (cluster clients) | 2, 0, 0 |" in readme, "the headline")
+    expect("| 1.25 | 1.25 | SET | 1.25 | SET | 0 | 3 | 0 |" in readme, "a ratio whose spread reaches 1 is a tie")
+    expect("| etcd | 5.29 | 4.00 | all on one node | 7.00 | cluster clients | 2 | 0 | 0 |" in readme, "the headline")
     expect("| SET | 300 | 100 | 200 |\n" in readme and "| Cairn, all clients on one node | 32.0 |" in readme, "the absolute rates")
     widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
     expect(len(widths) == 5 and abs(widths[1] / widths[0] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
@@ -71,7 +71,7 @@ def writing(workspace):
     del kept[0].cells[cell_name("GET", 16)]
     kept[0].missing[cell_name("GET", 16)] = "an error reply"
     said = pages.write(tree, kept)
-    expect("an error reply" in said[0] and "| GET | 1.25" in (tree / pages.PERFORMANCE).read_text(), "a section with a failed row was written: %s" % said)
+    expect("an error reply" in said[0] and "| GET | 300 |" in (tree / pages.PERFORMANCE).read_text(), "a section with a failed row was written: %s" % said)
     (tree / pages.PERFORMANCE).write_text(page.replace("<!-- end -->", "", 1))
     expect("bench setting" in refusal(lambda: pages.write(tree, results())), "a place without its end")
 
@@ -87,7 +87,7 @@ def headline_has_the_range(workspace):
     pages.write(tree, [measured("one-node", REDIS_8, VALKEY_9)])
     pages.write(tree, [measured("more", VALKEY_9)])
     readme = (tree / pages.README).read_text()
-    spread = " | 1.10 | 0.40 (ZADD) | 3.00 (SET, no pipeline) | 2, 1, 2 |\n"
+    spread = " | 1.10 | 0.40 | ZADD | 3.00 | SET, no pipeline | 2 | 1 | 2 |\n"
     expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in readme, "the ranges")
     expect("the median of the rounds' ratios" in readme, "what a ratio is")
     said = pages.write(tree, [measured("one-node", REDIS_7)])
@@ -102,7 +102,7 @@ def package_comes_first(workspace):
     etcd.cells[cell_name(MANY, 1)].update(cell({PACKAGE: [48]}))
     pages.write(tree, [one_node, etcd, dataclasses.replace(one_node, section="more")])
     rows = markdown.rows_of((tree / pages.README).read_text(), "headline")
-    expect([(row["geometric mean"], row["wins, ties, losses"]) for row in rows[:2]] == [("6.00", "1, 0, 0"), ("0.50", "0, 0, 3")], rows)
+    expect([(row["geometric mean"], row["wins"], row["ties"], row["losses"]) for row in rows[:2]] == [("6.00", "1", "0", "0"), ("0.50", "0", "0", "3")], rows)
 
 
 def readme_follows_the_tables(_):
