@@ -107,7 +107,7 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     const std::string where = "environment " + name;
     const Variable& variable = found->second;
     const std::string other = std::exchange(taken[variable.key], name);
-    if (!other.empty()) doubt(config, invalid(where, "is set beside " + other + "; take one of them away"));
+    if (!other.empty()) doubt(config, invalid(where, "is set together with " + other + "; take one of them away"));
     CAIRN_TRY_VOID((variable.file ? take_file : take)(config, variable.key->name, value, where));
   }
   return {};

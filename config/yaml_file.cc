@@ -119,7 +119,7 @@ class File {
     const Error error = invalid(
         line(mark.line), in_quotes(name) + (end == ValueEnd::kOpenQuote
                                                 ? " lacks its closing quote in this line, and takes in the next lines"
-                                                : " goes on in the next line; is a # or a colon missing there?"));
+                                                : " continues on the next line; is a # or a colon missing there?"));
     if (end == ValueEnd::kOpenQuote && (value.Scalar().contains(": ") || value.Scalar().contains(":\n"))) return error;
     doubt(config_, error);
     return {};

@@ -113,7 +113,7 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
     case kTransferFailed: return {"transfer-failed", kNone, kBurstMs, "cannot hand over to {node}{why}{times}"};
     case kToldToCampaign: return {"told-to-campaign", kFrom, 0, "is told by {node} to campaign at once"};
     case kSuspect: return {"suspect", kNone, 0, "has lost entries of its log, and counts for nothing"};
-    case kDamaged: return {"damaged", kNone, 0, "has damaged tables, and waits for a snapshot"};
+    case kDamaged: return {"damaged", kNone, 0, "has corrupt tables, and waits for a snapshot"};
     case kMended: return {"mended", kNone, 0, "is whole again"};
     case kFollowerSuspect: return {"follower-suspect", kFrom, 0, "does not count {node} any more{why}"};
     case kFollowerReadmitted: return {"follower-readmitted", kTo, 0, "counts {node} again"};

@@ -26,22 +26,22 @@ groups:
         expr: cairn_ranges{state="damaged"} > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and have stopped serving"
-          action: "It mends itself from its leader if only its files are damaged; look at the disk. `cairnd storage levels` on that node says what and where."
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt and have stopped serving"
+          action: "A replica with corrupt files is repaired automatically from its leader. Check the disk. `cairnd storage levels` on that node says what and where."
       - alert: CairnUnderReplicated
         expr: cairn_ranges{state="under_replicated"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} ranges led by {{ $labels.instance }} have lacked a whole copy for ten minutes"
+          summary: "{{ $value }} ranges led by {{ $labels.instance }} have lacked a healthy replica for ten minutes"
           action: "`cairnd status` says why and on which node. The next failure may stop these ranges."
       - alert: CairnRangesReadOnly
         expr: cairn_cluster_ranges{state="refusing_writes"} > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} ranges take no writes, says {{ $labels.instance }}: too few of their copies can be reached and have disk space"
-          action: "`cairnd status` names the nodes to start and the disks to make room on."
+          summary: "{{ $value }} ranges take no writes, says {{ $labels.instance }}: too few of their replicas can be reached and have disk space"
+          action: "`cairnd status` names the nodes to start and the disks that need free space."
       - alert: CairnNextFailureStopsWrites
         expr: cairn_cluster_ranges{state="at_risk"} > 0 and on (instance) sum by (instance) (cairn_nodes) >= 3
         for: 10m
@@ -76,12 +76,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A feed has dropped changes, so its readers have to scan again"
-          action: "`cairnd status` names the keyspace. Mend the range of its stream, or narrow the feed."
+          action: "`cairnd status` names the keyspace. Repair the range of its stream, or narrow the feed."
       - alert: CairnMemoryRefused
         expr: increase(cairn_memory_refusals_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "memory.budget of {{ $labels.instance }} had no room for {{ $labels.subsystem }}: commands got OOM, or clients were disconnected"
+          summary: "memory.budget of {{ $labels.instance }} had no memory left for {{ $labels.subsystem }}: commands got OOM, or clients were disconnected"
           action: "cairn_memory_bytes shows what takes the memory. Raise memory.budget, or ask for less at once."
       - alert: CairnQuorumNotReached
         expr: increase(cairn_keyspace_unavailable_total[5m]) > 0
@@ -93,7 +93,7 @@ groups:
         expr: increase(cairn_convergent_hints_total{event="dropped"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has no room for more hints"
+          summary: "{{ $labels.instance }} has no space for more hints"
           action: "A replica has been away for long. Start or replace its node; anti-entropy then brings what it lacks."
       - alert: CairnSiteUnreachable
         expr: cairn_zone_reachable_nodes{zone!=""} == 0
@@ -101,14 +101,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reaches no node of the zone {{ $labels.zone }}"
-          action: "The site is down or cut off. Keyspaces with the consensus sites take writes on both sides, and differ until it is back."
+          action: "The site is down or unreachable. Keyspaces with the consensus sites take writes on both sides, and differ until it is back."
       - alert: CairnJobBlocked
         expr: cairn_jobs{state="blocked"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} jobs are blocked, says {{ $labels.instance }}"
-          action: "cairnd job list says what blocks them; cairnd job cancel takes one back."
+          action: "cairnd job list says what blocks them; cairnd job cancel cancels one."
       - alert: CairnJobStuck
         expr: >-
           cairn_jobs{state="running"} > 0
@@ -118,7 +118,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} jobs have run for half an hour and no data moves, says {{ $labels.instance }}"
-          action: "cairnd job list shows them; cairnd job cancel takes one back."
+          action: "cairnd job list shows them; cairnd job cancel cancels one."
       - alert: CairnClocksDiffer
         expr: abs(cairn_clock_ahead_seconds) > 1
         for: 2m
@@ -165,7 +165,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} takes no writes: no space left"
-          action: "Delete keys, or make room on the file system of data_dir; it goes on by itself. Other nodes lead its ranges meanwhile; with one more failure these take no writes."
+          action: "Delete keys, or free space on the file system of data_dir; the node resumes automatically. Other nodes lead its ranges meanwhile; with one more failure these take no writes."
       - alert: CairnBackgroundWorkFails
         expr: sum by (instance, condition) (cairn_lsm_tablets{condition=~"retrying|read_only"}) > 0
         for: 2m
@@ -186,7 +186,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is left for writes"
-          action: "Make room before writes are refused."
+          action: "Free disk space before writes are refused."
       - alert: CairnOutcomesUnknown
         expr: increase(cairn_consensus_indeterminate_total[10m]) > 0 or increase(cairn_resp_forward_lost_total[10m]) > 0
         labels: {severity: warning}
@@ -232,4 +232,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          action: "Put a new one in its place: `cairnd status` names the file. The node takes it without a restart."
+          action: "Replace it: `cairnd status` names the file. The node loads the new one without a restart."

@@ -134,7 +134,7 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
     const auto has_present = [&](const LeaderPlace& place) { return place.has(*present->is); };
     if (present != nullptr && present->stays() && std::ranges::any_of(places, has_present)) return choice;
     choice.nodes = range.replicas;
-    if (present != nullptr && !is_fit_to_lead(*present)) choice.reason = node_text(range.preferred) + " is unwell";
+    if (present != nullptr && !is_fit_to_lead(*present)) choice.reason = node_text(range.preferred) + " is unhealthy";
   }
   relieve_full_loops(draft, range, choice);
   if (present != nullptr && is_relieved(draft, *range.is, *present->is))

@@ -48,7 +48,7 @@ bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
     draft.orders.push_back({.kind = Order::Kind::kMove,
                             .range = range.is->id,
                             .nodes = range.is->replicas,
-                            .reason = node_text(id) + " cannot take its copy"});
+                            .reason = node_text(id) + " cannot take its replica"});
     return true;
   }
   return false;
@@ -74,7 +74,7 @@ void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
 void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
   const size_t have = range.replicas.size(), wanted = draft.options.copies;
   if (have == wanted) return;
-  const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " copies";
+  const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " replicas";
   if (have < wanted) {
     if (PlanDraft::Node* to = free_destination(draft, range, nullptr)) draft.move(range, nullptr, to, reason);
   } else if (range.is->healthy) {
@@ -116,8 +116,9 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
     PlanDraft::Node* to = free_destination(draft, range, from);
     if (to == nullptr || draft.crowding(range, *to, from) >= before || !to->keeps_room(kRoomAfterMove, range.is->bytes))
       continue;
-    draft.move(range, from, to,
-               "machine " + from->is->machine + " has " + std::to_string(before.machine_mates + 1) + " of its copies");
+    draft.move(
+        range, from, to,
+        "machine " + from->is->machine + " has " + std::to_string(before.machine_mates + 1) + " of its replicas");
     return;
   }
 }
@@ -252,7 +253,7 @@ void plan_zones(PlanDraft& draft) {
     PlanDraft::Node* to = free_destination(draft, range, &from);
     if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
     if (!to->keeps_room(kRoomAfterMove, range.is->bytes)) continue;
-    draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its copies");
+    draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its replicas");
   }
 }
 

@@ -249,7 +249,7 @@ bool LeaderLog::hears_candidate(NodeId from, const VoteRequest& claim) {
   if (claim.term < hard_.term) {
     refuse_vote(from, claim, "old term");
   } else if (suspect_) {
-    refuse_vote(from, claim, "own storage is damaged");
+    refuse_vote(from, claim, "own storage is corrupt");
   } else if (in_boot_silence()) {
     refuse_vote(from, claim, "silent after start");
   } else if (!claim.transfer && follows_live_leader(from)) {

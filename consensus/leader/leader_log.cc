@@ -307,7 +307,7 @@ void LeaderLog::on_suspect(std::string reason) {
   write(SuspectOp{});
   event(Event::Kind::kSuspect, {}, {}, std::move(reason));
   show({Step::kSuspect});
-  lead_no_more("own storage is damaged");
+  lead_no_more("own storage is corrupt");
 }
 
 // What it says about its log stays true: it may vote, and what it has acknowledged counts. What it would apply could
@@ -318,7 +318,7 @@ void LeaderLog::on_damaged() {
   event(Event::Kind::kDamaged);
   show({Step::kDamaged});
   out_->status_changed = true;
-  if (!suspect_) lead_no_more("own state machine is damaged");
+  if (!suspect_) lead_no_more("own state machine is corrupt");
 }
 
 void LeaderLog::lead_no_more(const char* reason) {

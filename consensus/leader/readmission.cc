@@ -37,7 +37,7 @@ bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
 void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
   CAIRN_ASSERT(as_leader());
   if (!peer.suspect) {
-    const char* why = own_word ? "its log is damaged" : "entries are gone that it had acknowledged";
+    const char* why = own_word ? "its log is corrupt" : "entries are gone that it had acknowledged";
     event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match, why);
     show({.kind = Step::kFollowerSuspect, .node = peer.member.node, .why = why});
     out_->status_changed = true;

@@ -160,7 +160,7 @@ void MultiPaxos::note_chosen(LogIndex up_to) {
 
 // The slots behind it stay: they were promised.
 void MultiPaxos::on_snapshot_installed(const SnapshotInstalled& input) {
-  if (input.index > commit_ && role() != Role::kFollower) step_down("a snapshot shows that others have gone on");
+  if (input.index > commit_ && role() != Role::kFollower) step_down("a snapshot shows that others are ahead");
   LeaderLog::on_snapshot_installed(input);
   if (role() != Role::kFollower || log_.last_index() != log_.start_index() || log_.start_index() != input.index) return;
   chosen_ = input.index;

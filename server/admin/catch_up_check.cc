@@ -15,7 +15,7 @@ constexpr Duration kCatchUpPause = 20 * kMillisecond;
 
 void CatchUpCheck::run(Done done) {
   if (caught_up_) return done(node_->knows_a_leader() ? "" : "this node knows no leader of any range");
-  if (examining_) return done("the copies of this node are being compared with their leaders");
+  if (examining_) return done("the replicas of this node are being compared with their leaders");
   examining_ = true;
   begin_round(std::move(done));
 }
@@ -66,7 +66,7 @@ void CatchUpCheck::await_commits(const RoundPointer& round, Instant deadline) {
     return begin_round(std::move(round->done));
   }
   if (clock_.now() >= deadline) {
-    return finish(round->done, fmt::format("copies here are behind their leaders: {}, first that of range {}",
+    return finish(round->done, fmt::format("replicas here are behind their leaders: {}, starting with range {}",
                                            round->commits.size(), round->commits.begin()->first.value));
   }
   loop_.run_after(kCatchUpPause,

@@ -98,7 +98,7 @@ std::vector<Answer> series_answers(Answer success) {
   return {success,
           {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
           {404, kProblemJson, "Problem", "No such keyspace or series"},
-          {409, kProblemJson, "Problem", "The keyspace is convergent"}};
+          {409, kProblemJson, "Problem", "The keyspace is eventually consistent"}};
 }
 
 void put_bytes_as(nlohmann::json& object, const std::string& name, std::string_view bytes) {

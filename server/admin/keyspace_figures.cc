@@ -74,10 +74,11 @@ void add_keyspace_metrics(MetricsText& page, const NodeAdmin& node) {
     page.counter("cairn_keyspace_syncs_total", "Durable writes of the log that a replica of the keyspace waited for.",
                  number(one.syncs), labels);
     page.counter("cairn_keyspace_repairs_total",
-                 "Read repairs, delivered hints, rows changed by anti-entropy, and damaged replicas mended.",
+                 "Read repairs, delivered hints, rows changed by anti-entropy, and corrupt replicas repaired.",
                  number(one.repairs), labels);
-    page.counter("cairn_keyspace_unavailable_total", "Commands of a convergent keyspace that found no quorum.",
-                 number(one.unavailable), labels);
+    page.counter("cairn_keyspace_unavailable_total",
+                 "Commands of an eventually consistent keyspace that found no quorum.", number(one.unavailable),
+                 labels);
     page.gauge("cairn_keyspace_lag_entries", "Log entries that the farthest follower of a range led here lacks.",
                number(one.lag_entries), labels);
     page.counter("cairn_keyspace_evicted_keys_total", "Keys that ranges led here have evicted.", number(one.evicted),

@@ -75,7 +75,7 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
        {std::pair("leaderless", health.leaderless), std::pair("refusing_writes", health.refusing),
         std::pair("short_of_copies", health.short_of_copies), std::pair("at_risk", health.at_risk)}) {
     page.gauge("cairn_cluster_ranges",
-               "Ranges of the whole cluster that are unwell, as their leaders report them; at_risk: the loss of one "
+               "Ranges of the whole cluster that are unhealthy, as their leaders report them; at_risk: the loss of one "
                "node may end their writes.",
                number(count), fmt::format("state=\"{}\"", state));
   }
@@ -110,8 +110,8 @@ void add_backups(MetricsText& page, const NodeAdmin& node) {
     overdue += store.overdue(node.wall_ms()) ? 1 : 0;
     failing += store.failure.empty() ? 0 : 1;
   }
-  page.gauge("cairn_backup_last_good_timestamp_seconds",
-             "The moment of the newest backup in any store; 0: there is none.", number(catalog.good_ms() / 1000));
+  page.gauge("cairn_backup_last_good_timestamp_seconds", "Time of the newest backup in any store; 0: there is none.",
+             number(catalog.good_ms() / 1000));
   page.gauge("cairn_backup_stores_overdue",
              "Stores whose last good backup is older than twice the period of their schedule.", number(overdue));
   page.gauge("cairn_backup_stores_failing", "Stores whose last backup has failed or was cancelled.", number(failing));
@@ -125,9 +125,10 @@ void add_jobs(MetricsText& page, const NodeAdmin& node) {
   }
   uint64_t progress = 0;
   for (const Job& job : jobs) progress += job.state == Job::State::kRunning ? job.done : 0;
-  page.gauge("cairn_jobs_progress",
-             "Sum of the bytes, ranges and percents that the running jobs have done; it changes while one gets on.",
-             number(progress));
+  page.gauge(
+      "cairn_jobs_progress",
+      "Sum of the bytes, ranges and percents that the running jobs have done; it changes while one makes progress.",
+      number(progress));
 }
 
 void add_clients(MetricsText& page, const AdminSources& s) {
@@ -139,7 +140,7 @@ void add_clients(MetricsText& page, const AdminSources& s) {
   page.counter("cairn_resp_sent_bytes_total", "Bytes to clients.", client.bytes_out);
   const std::vector<SocketSet::ThreadLoad> threads = s.clients->sockets().thread_loads();
   for (size_t i = 0; i < threads.size(); ++i) {
-    page.counter("cairn_socket_thread_busy_seconds_total", "Processor time of each socket thread.",
+    page.counter("cairn_socket_thread_busy_seconds_total", "CPU time of each socket thread.",
                  number(threads[i].busy) * 1e-9, fmt::format("thread=\"{}\"", i));
   }
   for (size_t i = 0; i < threads.size(); ++i) {
@@ -201,7 +202,8 @@ void add_convergent(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_peer_frames_total", "Frames sent to other nodes for replication and for commands.",
                facts.own.frames);
   page.counter("cairn_convergent_commands_total",
-               "Commands on keys of convergent ranges that this node has coordinated.", m.reads, "kind=\"read\"");
+               "Commands on keys of eventually consistent ranges that this node has coordinated.", m.reads,
+               "kind=\"read\"");
   page.counter("cairn_convergent_commands_total", "", m.writes, "kind=\"write\"");
   page.counter("cairn_convergent_rounds_total", "Times that such a command has waited for other replicas.", m.rounds);
   page.counter("cairn_convergent_unavailable_total", "Such commands that found no quorum.", m.unavailable);
@@ -286,7 +288,7 @@ void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
                facts.own.notice_gaps);
   page.counter("cairn_handovers_total", "Leaderships handed to the advertised owner.", facts.own.handovers);
   const auto& snapshots = facts.snapshots;
-  page.counter("cairn_replica_repairs_total", "Damaged replicas that a snapshot from their leader has mended.",
+  page.counter("cairn_replica_repairs_total", "Corrupt replicas repaired by a snapshot from their leader.",
                facts.own.repairs);
   page.counter("cairn_consensus_snapshots_total", "Snapshots by direction and result.", snapshots.sent,
                "direction=\"out\",result=\"ok\"");
@@ -295,7 +297,7 @@ void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_consensus_snapshot_bytes_total", "Bytes of snapshots.", snapshots.bytes_sent,
                "direction=\"out\"");
   page.counter("cairn_consensus_snapshot_bytes_total", "", snapshots.bytes_received, "direction=\"in\"");
-  page.counter("cairn_consensus_snapshots_damaged_total", "Snapshots refused because their files were damaged.",
+  page.counter("cairn_consensus_snapshots_damaged_total", "Snapshots refused because their files were corrupt.",
                snapshots.damaged_out, "direction=\"out\"");
   page.counter("cairn_consensus_snapshots_damaged_total", "", snapshots.damaged_in, "direction=\"in\"");
 }
@@ -385,7 +387,8 @@ void add_ranges(MetricsText& page, const NodeAdmin& node) {
   const size_t all = node.local_ranges().size();
   for (const auto& [protocol, counts] : facts.roles) {
     const std::string labels = label("protocol", to_string(protocol));
-    page.gauge("cairn_consensus_groups", "Replicas on this node by role. A convergent one leads a log of its own.",
+    page.gauge("cairn_consensus_groups",
+               "Replicas on this node by role. An eventually consistent replica leads its own log.",
                number(counts.first), labels + ",role=\"leader\"");
     page.gauge("cairn_consensus_groups", "", number(counts.second), labels + ",role=\"follower\"");
   }
@@ -395,13 +398,13 @@ void add_ranges(MetricsText& page, const NodeAdmin& node) {
        {std::pair("healthy", all - unwell), std::pair("leaderless", facts.leaderless),
         std::pair("damaged", facts.damaged), std::pair("under_replicated", under_replicated)}) {
     page.gauge("cairn_ranges",
-               "Ranges with a replica here by state; under_replicated: led here, and a copy is lost or missing.",
+               "Ranges with a replica here by state; under_replicated: led here, and a replica is lost or missing.",
                number(count), fmt::format("state=\"{}\"", state));
   }
   using enum storage::TabletCondition;
   for (const auto condition : {kOk, kRetrying, kReadOnly, kFailed}) {
     const auto found = facts.conditions.find(condition);
-    page.gauge("cairn_lsm_tablets", "Replicas here by how their background work fares.",
+    page.gauge("cairn_lsm_tablets", "Replicas here by the state of their background work.",
                number(found == facts.conditions.end() ? 0 : found->second),
                fmt::format("condition=\"{}\"", storage::to_string(condition)));
   }
@@ -512,7 +515,7 @@ void add_footprint(MetricsText& page, const Footprint& used, const HostFacts& ho
   part("allocator_free", host.allocator.free());
   part("other", host.process.rss_bytes - std::min(host.process.rss_bytes, known));
   using enum MemoryConsumer;
-  page.counter("cairn_memory_waits_total", "Reads from disk that have waited for room in memory.budget.",
+  page.counter("cairn_memory_waits_total", "Reads from disk that have waited for free memory in memory.budget.",
                number(used.consumers.at(static_cast<size_t>(kCommands)).waits));
   for (const MemoryConsumer consumer : {kCommands, kQueries, kScripts, kTransactions, kConnections}) {
     const auto i = static_cast<size_t>(consumer);
@@ -534,18 +537,18 @@ void add_host(MetricsText& page, const HostFacts& host) {
 void add_tls(MetricsText& page, const NodeTls& tls) {
   const TlsMetrics& metrics = tls.metrics();
   for (const TlsExpiry& expiry : tls.expiries()) {
-    page.gauge("cairn_tls_expiry_seconds", "Time until a certificate in use ends; negative: it has.",
+    page.gauge("cairn_tls_expiry_seconds", "Time until a certificate in use expires; negative if it has expired.",
                static_cast<double>(expiry.left_s),
                label("use", name_of(expiry.use)) + "," + label("certificate", expiry.authority ? "authority" : "node"));
   }
   for (const TlsUse use : kTlsUses) {
     const auto i = static_cast<size_t>(use);
     const std::string labels = label("use", name_of(use)) + ",result=";
-    page.counter("cairn_tls_handshakes_total", "Handshakes of TLS that this node has answered.", metrics.handshakes[i],
+    page.counter("cairn_tls_handshakes_total", "TLS handshakes that this node has answered.", metrics.handshakes[i],
                  labels + "\"ok\"");
     page.counter("cairn_tls_handshakes_total", "", metrics.failed_handshakes[i], labels + "\"failed\"");
   }
-  page.counter("cairn_tls_reloads_total", "Changed files of certificates, by whether they were taken.", metrics.reloads,
+  page.counter("cairn_tls_reloads_total", "Changed certificate files, by whether they were accepted.", metrics.reloads,
                "result=\"ok\"");
   page.counter("cairn_tls_reloads_total", "", metrics.failed_reloads, "result=\"failed\"");
 }

@@ -44,7 +44,7 @@ void write_counts(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_lsm_corrupt_blocks_total", "Blocks whose checksum was wrong.", store.corrupt_blocks);
   page.counter("cairn_lsm_scrubs_total", "Complete passes over SSTables.", store.scrubs);
   page.counter("cairn_lsm_scrubbed_bytes_total", "Bytes of SSTables that scrubs have read.", store.scrubbed_bytes);
-  page.counter("cairn_lsm_scrub_errors_total", "SSTables that scrubs found damaged or could not judge.",
+  page.counter("cairn_lsm_scrub_errors_total", "SSTables that scrubs found corrupt or could not check.",
                store.scrub_errors);
   page.gauge("cairn_lsm_deletions_waiting", "Obsolete files that wait to be deleted.", number(facts.deletions.waiting));
   page.counter("cairn_lsm_deleted_files_total", "Obsolete files deleted.", number(facts.deletions.files));
@@ -184,8 +184,8 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
   page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
              "When the newest complete scrub ended; 0: none was since the start.",
              number(node.scrub_status().ended_ms) / 1000);
-  page.gauge("cairn_disk_has_room", "0 while writes are refused for want of space.", node.has_room() ? 1 : 0);
-  page.gauge("cairn_disk_reserve_bytes", "Disk space kept back for starts, flushes, deletions and compactions.",
+  page.gauge("cairn_disk_has_room", "0 while writes are refused for lack of space.", node.has_room() ? 1 : 0);
+  page.gauge("cairn_disk_reserve_bytes", "Disk space reserved for starts, flushes, deletions and compactions.",
              number(used.reserve));
   page.gauge("cairn_disk_room_bytes", "Disk space that is left for writes that add data.", number(used.room));
   page.gauge("cairn_disk_budget_bytes", "What disk.budget allows the node's files.", number(used.disk_budget));

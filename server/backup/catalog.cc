@@ -61,7 +61,7 @@ std::set<std::string> chunks_of(const Manifest& manifest) {
 
 std::string noted_damage(const Manifest& manifest, const Listing& notes) {
   for (const std::string& chunk : chunks_of(manifest)) {
-    if (notes.contains(chunk)) return fmt::format("chunks/{} is missing, damaged or archived", chunk);
+    if (notes.contains(chunk)) return fmt::format("chunks/{} is missing, corrupt or archived", chunk);
   }
   return {};
 }

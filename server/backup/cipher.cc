@@ -79,7 +79,7 @@ Result<std::string> encrypt(std::string_view key, std::string_view context, std:
 }
 
 Result<std::string> decrypt(std::string_view key, std::string_view context, std::string_view sealed) {
-  const Error damaged{ErrorCode::kCorruption, std::string(context) + " is damaged"};
+  const Error damaged{ErrorCode::kCorruption, std::string(context) + " is corrupt"};
   if (sealed.size() < kCipherExtraBytes) return damaged;
   std::string out = unfilled_string(sealed.size() - kCipherExtraBytes), tag(sealed.substr(sealed.size() - kTagBytes));
   if (!run_gcm(false, key, sealed, context, sealed.substr(kNonceBytes, out.size()), out.data(), tag.data()))

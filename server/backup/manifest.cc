@@ -136,7 +136,7 @@ Result<void> Manifest::check_present(const Store& store) const {
           return with_context(thawed.error(), "backup " + id);
         }
         store.note_damage(file.chunks[at]);
-        return Error{ErrorCode::kCorruption, fmt::format("backup {}: chunks/{} of range {} is missing or damaged", id,
+        return Error{ErrorCode::kCorruption, fmt::format("backup {}: chunks/{} of range {} is missing or corrupt", id,
                                                          file.chunks[at], saved.range.value)};
       }
     }

@@ -113,7 +113,7 @@ Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& pi
   for (Decoder in(piece.value.series.blocks); !in.at_end();) {
     series::Samples samples;
     if (!series::decode_block(in.bytes(), samples))
-      return Error{ErrorCode::kCorruption, piece.key.text() + " is damaged"};
+      return Error{ErrorCode::kCorruption, piece.key.text() + " is corrupt"};
     std::vector<std::string> words;
     for (const series::Sample& sample : samples) {
       if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {

@@ -26,7 +26,7 @@ std::string with_digest(std::string_view name, std::string_view bytes) {
 Result<std::string> without_digest(std::string_view name, std::string bytes) {
   const size_t length = bytes.size() - std::min(bytes.size(), kDigestBytes);
   if (bytes.substr(length) != hmac_sha256(name, std::string_view(bytes).substr(0, length)))
-    return Error{ErrorCode::kCorruption, std::string(name) + " is damaged"};
+    return Error{ErrorCode::kCorruption, std::string(name) + " is corrupt"};
   bytes.resize(length);
   return bytes;
 }
@@ -196,7 +196,7 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
   const std::string object = "chunks/" + name;
   Result<std::string> bytes = encrypted() ? get(object) : objects_->get(object);
   if (bytes && !encrypted() && chunk_name(*bytes) != name.substr(0, name.find('-')))
-    bytes = Error{ErrorCode::kCorruption, object + " is damaged"};
+    bytes = Error{ErrorCode::kCorruption, object + " is corrupt"};
   if (!bytes && bytes.error().code == ErrorCode::kCorruption) note_damage(name);
   return bytes;
 }

@@ -196,7 +196,7 @@ void add_cert_commands(CliTable& table) {
   const CliArgument dir{"--certs-dir", "DIR", "the folder of the certificates (./certs)"};
   const auto with_options = [&](std::vector<CliArgument> arguments, std::string_view lifetime) {
     arguments.insert(arguments.end(), {dir,
-                                       {"--ca-key", "FILE", "the authority's key, outside of that folder (./ca.key)"},
+                                       {"--ca-key", "FILE", "the CA's key, outside of that folder (./ca.key)"},
                                        {"--lifetime", "TIME", lifetime},
                                        {"--overwrite", "", "replace files that exist"}});
     return arguments;
@@ -204,31 +204,31 @@ void add_cert_commands(CliTable& table) {
   constexpr std::string_view kYear = "such as 90d or 12h (365d)";
   const CliArgument hosts{"host", "HOST", "names and addresses by which clients reach the node; loopback is added",
                           false, true};
-  table.push_back({.name = "cert", .summary = "make and show certificates for TLS"});
+  table.push_back({.name = "cert", .summary = "create and show certificates for TLS"});
   table.push_back(cert_command(
-      "cert create-ca", "make an authority; a further one joins those of ca.crt",
+      "cert create-ca", "create a CA; an additional one is appended to ca.crt",
       with_options({}, "such as 90d or 12h (3650d)"),
       creating(CertsFolder::kAuthorityLifetime, [](const CliInput&, const CertsFolder& folder, int64_t lifetime) {
         return folder.create_authority(lifetime);
       })));
   table.push_back(cert_command(
-      "cert create-node", "make node.crt and node.key", with_options({hosts}, kYear),
+      "cert create-node", "create node.crt and node.key", with_options({hosts}, kYear),
       creating(CertsFolder::kLifetime, [](const CliInput& input, const CertsFolder& folder, int64_t lifetime) {
         return folder.create_node(hosts_of(input), lifetime);
       })));
   table.push_back(cert_command(
-      "cert create-client", "make client.USER.crt and client.USER.key",
+      "cert create-client", "create client.USER.crt and client.USER.key",
       with_options({{"user", "USER", "the common name of the certificate", true}}, kYear),
       creating(CertsFolder::kLifetime, [](const CliInput& input, const CertsFolder& folder, int64_t lifetime) {
         return folder.create_client(input.text("user"), lifetime);
       })));
   table.push_back(cert_command("cert list", "show the certificates of a folder; exit code 1 if one is bad", {dir},
                                list_certificates));
-  table.push_back(cert_command("cert enable", "turn TLS on in a node's file, and make the certificates that it lacks",
+  table.push_back(cert_command("cert enable", "turn TLS on in a node's file, and create the certificates that it lacks",
                                {hosts,
                                 {"--config", "FILE", "YAML file", true},
-                                {"--certs-dir", "DIR", "the folder of the certificates (certs, beside the file)"},
-                                {"--ca-key", "FILE", "the authority's key (ca.key, beside the file)"},
+                                {"--certs-dir", "DIR", "the folder of the certificates (certs, next to the file)"},
+                                {"--ca-key", "FILE", "the CA's key (ca.key, next to the file)"},
                                 {"--lifetime", "TIME", kYear},
                                 {"--overwrite", "", "replace the node's certificate"}},
                                enable_tls));

@@ -196,14 +196,14 @@ CliCommand printing(std::string_view name, std::string_view summary, std::vector
 
 void add_config_commands(CliTable& table) {
   const std::vector<CliArgument> file{{"file", "FILE", "YAML file"}, {"--config", "FILE", "the same"}};
-  table.insert(table.end(), {{.name = "config", .summary = "look at a configuration, and change that of running nodes"},
+  table.insert(table.end(), {{.name = "config", .summary = "inspect a configuration, and change that of running nodes"},
                              {"config check", "validate a file; exit code 2 if it is wrong", file, true,
                               [](const CliInput& input) { return run_config(input, false); }},
                              {"config show", "print every value and where it comes from", file, true,
                               [](const CliInput& input) { return run_config(input, true); }},
                              printing("config schema", "print the JSON Schema of the file, for editors", {},
                                       [](const CliInput&) { return config::json_schema(); }),
-                             printing("config keys", "print every key with what it may be and what it is for", {},
+                             printing("config keys", "print every key with its allowed values and description", {},
                                       [](const CliInput&) { return key_list(); })});
   add_live_config_commands(table);
 }
@@ -213,7 +213,7 @@ void add_dump_commands(CliTable& table) {
   const auto disk = storage::make_real_file_system;
   table.insert(
       table.end(),
-      {{.name = "dump", .summary = "show a file of a data directory as text, or a part of the documents"},
+      {{.name = "dump", .summary = "show a file of a data directory as text, or a part of the documentation"},
        printing("dump log", "show a segment of the log", {file},
                 [=](const CliInput& input) { return storage::dump_log_segment(*disk(), input.text("file")); }),
        printing("dump sst", "show an SSTable", {file, {"--rows", "", "every row, not only the properties"}},
@@ -255,7 +255,7 @@ CliTable all_commands() {
             {"--initial-nodes", "N", "with --bootstrap: nodes to wait for before the cluster serves"},
             {"--join", "HOST:PORT,...", "peer addresses of members", false, true},
             {"--exit-zero-only-if-removed", "",
-             "for `restart: on-failure`: end with 0 if the cluster has removed the node, and with 143 on a signal"}},
+             "for `restart: on-failure`: exit with 0 if the cluster has removed the node, and with 143 on a signal"}},
        .takes_settings = true,
        .run = run_start}};
   add_status_commands(table);
@@ -292,7 +292,7 @@ CliTable all_commands() {
   add_dump_commands(table);
   table.push_back({"version",
                    "print the version",
-                   {{"--json", "", "for programs, with those of the formats"}},
+                   {{"--json", "", "machine-readable, including format versions"}},
                    false,
                    run_version});
   return table;

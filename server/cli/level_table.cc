@@ -36,8 +36,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "[durabilities](../using/consistency.md)"},
     {kConsistencyLevel, "[consistency levels](../using/consistency.md)"},
     {kValueExpiryLevel,
-     "each value of a convergent key has [its own deadline](../using/convergent.md#expiry); below, the newest expiry "
-     "decides for the whole key"},
+     "each value of an eventually consistent key has [its own deadline](../using/convergent.md#expiry); below, the "
+     "newest expiry decides for the whole key"},
     {kRangeTimeLevel, "a range's time [goes back](../operating/running.md#clocks) after wrong clocks"},
     {kSeriesLevel, "[time series](../using/time-series.md)"},
     {kRetentionLevel, "the retention of a keyspace"},
@@ -58,8 +58,10 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kLiveImportsLevel, "[imports](../operating/migration.md) of append-only files and live servers"},
     {kFencedRestoresLevel, "a [restore](../operating/backups.md#restore-a-cluster) is fenced and counted"},
     {kSettleLevel, "[CAIRN.SETTLE](../using/consistency.md#settling-a-token)"},
-    {kTypedExpiryLevel, "the expiry of a convergent key [belongs to its type](../using/convergent.md#expiry)"},
-    {kUnreadableKeysLevel, "an export goes on after [unreadable keys](../operating/migration.md#what-an-export-omits)"},
+    {kTypedExpiryLevel,
+     "the expiry of an eventually consistent key [belongs to its type](../using/convergent.md#expiry)"},
+    {kUnreadableKeysLevel,
+     "an export continues after [unreadable keys](../operating/migration.md#what-an-export-omits)"},
     {kForeignRulesLevel,
      "[rules of users](../operating/security.md#users-and-acls) may name commands that Cairn lacks"},
     {kSoleRangeLevel,
@@ -84,9 +86,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "that older builds wrote"},
     {kRankedPagesLevel, "[queries](../using/search-queries.md) that fetch only the hits of their page"},
     {kTraceLevel,
-     "[CAIRN.TRACE](../using/lab.md#trace-a-command): forwarded commands, log entries and convergent requests name "
-     "their trace, "
-     "and nodes ask each other for its steps"},
+     "[CAIRN.TRACE](../using/lab.md#trace-a-command): forwarded commands, log entries and eventually consistent "
+     "requests name their trace, and nodes ask each other for its steps"},
     {kMachinesLevel,
      "nodes report [`cluster.machine`](../operating/placement.md#zones-and-machines), and the planner goes by it"},
     {kSentinelRulesLevel,
@@ -110,8 +111,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "at this level "
      "need a build that has it"},
     {kKeptBackupsLevel,
-     "a schedule [keeps](../operating/backups.md#retention) the backup before a loss of keys, and takes a census at "
-     "most hourly"},
+     "a schedule [keeps](../operating/backups.md#retention) the backup before a loss of keys, and counts and checksums "
+     "the keys at most hourly"},
     {kNumberedFlushesLevel, "each range tells the flush of an import from that of a client"},
     {kPreparedMergesLevel,
      "ranges [prepare a merge](../design/replication.md#moves-splits-and-merges) while they serve"},
@@ -120,7 +121,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "FT.INFO gives back [all options](../using/search-queries.md#ftinfo) of a new index, and its paths may [compare "
      "several values](../using/data-types.md#json-paths)"},
     {kUndoneAlterLevel, "a [failed FT.ALTER](../using/search.md#build-change-and-drop-an-index) is undone"},
-    {kKnnScoresLevel, "WITHSCORES beside KNN"},
+    {kKnnScoresLevel, "WITHSCORES with KNN"},
     {kNumpowbyLevel, "JSON.NUMPOWBY"},
     {kForwardBatchesLevel, "the forwarded commands of a turn share a frame"},
     {kScriptNamesLevel, "the text of a script travels once on a peer connection"},

@@ -7,9 +7,10 @@ namespace cairn::server {
 
 std::vector<CliArgument> source_options() {
   return {{"--from", "URL", "a running source in place of a file: redis://[USER@]HOST:PORT, or rediss:// for TLS"},
-          {"--from-password-file", "FILE", "its first line is the source's password; default: CAIRN_SOURCE_PASSWORD"},
-          {"--from-cacert", "FILE", "trust these authorities at the source; default: those of the machine"},
-          {"--from-cert", "FILE", "show this certificate to the source"},
+          {"--from-password-file", "FILE",
+           "file whose first line is the source's password; default: CAIRN_SOURCE_PASSWORD"},
+          {"--from-cacert", "FILE", "trust these CAs for the source; default: the system's"},
+          {"--from-cert", "FILE", "present this certificate to the source"},
           {"--from-key", "FILE", "the private key of --from-cert (that file, with the ending .key)"},
           {"--spool", "DIR", "keep what the source sends here; default: cairn-spool"}};
 }

@@ -104,10 +104,10 @@ int run_status(const std::vector<CliArgument>& arguments, const CliInput& input)
 
 void add_status_commands(CliTable& table) {
   std::vector<CliArgument> arguments{{"node", "ADDRESS", "the same as --address"},
-                                     {"--wait", "SECONDS", "wait so long at most until all is well"}};
+                                     {"--wait", "SECONDS", "maximum time to wait until the cluster is healthy"}};
   std::ranges::copy(connection_options(), std::back_inserter(arguments));
   table.push_back({.name = "status",
-                   .summary = "show the cluster, what is wrong and what to do; exit code 0 if all is well",
+                   .summary = "show the cluster, what is wrong and what to do; exit code 0 if it is healthy",
                    .arguments = arguments,
                    .takes_settings = true,
                    .run = [arguments](const CliInput& input) { return run_status(arguments, input); }});

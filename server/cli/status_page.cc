@@ -59,7 +59,7 @@ std::string node_lines(const ClusterAnswers& answers) {
   const bool known = answers.ranges.is_array();
   std::map<uint64_t, NodeWork> work;
   if (known) work = work_of_nodes(answers.ranges);
-  TextRows rows = {{"NODE", "STATE", "LEADS", "COPIES", "BEHIND", "CLIENTS", "ADMIN"}};
+  TextRows rows = {{"NODE", "STATE", "LEADS", "REPLICAS", "BEHIND", "CLIENTS", "ADMIN"}};
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();
     const NodeWork& own = work[id];

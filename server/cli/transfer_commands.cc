@@ -33,7 +33,7 @@ constexpr std::string_view kGoOnBySkipping =
 constexpr std::string_view kGoOnAsBefore = "The import is incomplete. To finish it, run the same command again";
 
 constexpr std::string_view kGoOnFollowing =
-    "Keyspaces that follow the import stay read-only. The same command goes on; `cairnd import --abort` gives it up";
+    "Keyspaces that follow the import stay read-only. The same command resumes it; `cairnd import --abort` cancels it";
 
 Error misuse(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
@@ -352,12 +352,12 @@ Result<ClientAccess> client_access_of(const CliInput& input, std::string_view op
 
 void add_client_access_arguments(std::vector<CliArgument>& arguments) {
   arguments.insert(arguments.end(),
-                   {{"--timeout", "SECONDS", "give up after so long without progress; default: 60"},
+                   {{"--timeout", "SECONDS", "give up after this time without progress; default: 60"},
                     {"--user", "USER", "log in as this user"},
-                    {"--password-file", "FILE", "its first line is the password; default: CAIRN_PASSWORD"},
-                    {"--tls", "", "use TLS, and trust the authorities of the machine"},
-                    {"--cacert", "FILE", "use TLS, and trust these authorities"},
-                    {"--cert", "FILE", "show this certificate to the node"},
+                    {"--password-file", "FILE", "file whose first line is the password; default: CAIRN_PASSWORD"},
+                    {"--tls", "", "use TLS, and trust the system's CAs"},
+                    {"--cacert", "FILE", "use TLS, and trust these CAs"},
+                    {"--cert", "FILE", "present this certificate to the node"},
                     {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"}});
 }
 

@@ -100,7 +100,7 @@ void AuditLog::work(const std::stop_token& stop) {
 
 void AuditLog::open_anew() {
   const Result<int> fd = open_audit_file(path_);
-  if (!fd) return log_line(LogLevel::kError, fd.error().message + "; the lines go on in the old file");
+  if (!fd) return log_line(LogLevel::kError, fd.error().message + "; logging continues in the old file");
   ::close(std::exchange(fd_, *fd));
   failing_ = false;
 }

@@ -465,7 +465,7 @@ class Daemon {
         Problem{.status = 503,
                 .detail = fmt::format("the node is loading its data: {} of {} MiB of the log in {} s",
                                       progress_.loaded_bytes() >> 20, progress_.total_bytes() >> 20, since / kSecond),
-                .hint = "It serves by itself when it is done. /livez says whether the process runs."}
+                .hint = "It starts serving automatically when it is done. /livez says whether the process runs."}
             .reply();
     reply.headers.emplace_back("Retry-After", "1");
     return reply;

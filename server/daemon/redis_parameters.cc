@@ -172,9 +172,9 @@ constexpr FixedGroup kFixedGroups[] = {
     {"a new user has no channels; give it `&*`", "acl-pubsub-default=resetchannels"},
     {"INFO latencystats has these three percentiles; LATENCY HISTOGRAM tells more",
      "latency-tracking-info-percentiles=50 99 99.9"},
-    {"a write always needs a majority of its range; WAIT asks for more copies",
+    {"a write always needs a majority of its range; WAIT asks for more replicas",
      "min-replicas-max-lag=10,min-replicas-to-write=0,min-slaves-max-lag=10,min-slaves-to-write=0"},
-    {"Cairn replicates each range by itself; no node is a master or replica of another",
+    {"Cairn replicates each range independently; no node is a master or replica of another",
      "masterauth=,masteruser=,propagation-error-behavior=ignore,repl-backlog-size=1048576,repl-backlog-ttl=3600,"
      "repl-disable-tcp-nodelay=no,repl-diskless-load=disabled,repl-diskless-sync=yes,repl-diskless-sync-delay=5,"
      "repl-diskless-sync-max-replicas=0,repl-ping-replica-period=10,repl-ping-slave-period=10,repl-timeout=60,"

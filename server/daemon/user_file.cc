@@ -50,8 +50,9 @@ Users::Table UserFile::load() {
   const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path_);
   Result<acl::UserTable> table = bytes ? table_of_user_file(*bytes) : bytes.error();
   if (!table) {
-    log_line(LogLevel::kError, fmt::format("{} cannot be used: {}. No user logs in until group 0 has told the users",
-                                           path_, table.error().message));
+    log_line(LogLevel::kError,
+             fmt::format("{} cannot be used: {}. Nobody can log in until the users are loaded from the system range",
+                         path_, table.error().message));
     return closed_user_table();
   }
   written_ = *bytes;

@@ -201,7 +201,7 @@ void HttpConnection::run() {
     keep_alive_ = false;
     return write(Problem{.status = 403,
                          .detail = "this node takes requests only with TLS (admin.tls: require)",
-                         .hint = "Use https:// on the same port; cairnd takes the authority with --cacert."}
+                         .hint = "Use https:// on the same port; cairnd takes the CA with --cacert."}
                      .reply());
   }
   handling_ = true;

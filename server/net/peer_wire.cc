@@ -148,7 +148,7 @@ void append_frame(std::string& out, std::string_view payload) {
 
 Result<FrameHeader> read_frame_header(std::string_view bytes, uint64_t payload_max) {
   if (crc32c(bytes.substr(0, 8)) != get_fixed<uint32_t>(bytes.data() + 8)) {
-    return Error{ErrorCode::kCorruption, "damaged frame header"};
+    return Error{ErrorCode::kCorruption, "corrupt frame header"};
   }
   const FrameHeader header{get_fixed<uint32_t>(bytes.data()), get_fixed<uint32_t>(bytes.data() + 4)};
   if (header.length > payload_max) {
@@ -160,7 +160,7 @@ Result<FrameHeader> read_frame_header(std::string_view bytes, uint64_t payload_m
 
 Result<void> check_frame_payload(const FrameHeader& header, std::string_view payload) {
   if (payload.size() == header.length && crc32c(payload) == header.crc) return {};
-  return Error{ErrorCode::kCorruption, fmt::format("damaged frame of {} bytes", header.length)};
+  return Error{ErrorCode::kCorruption, fmt::format("corrupt frame of {} bytes", header.length)};
 }
 
 std::optional<SharedBytes> FrameReader::fail(const Error& error) {

@@ -17,7 +17,7 @@ std::string reachability_line(const PeerReport& report) {
   std::string_view cause;
   if (report.contact == PeerReport::Contact::kUnanswered) cause = ": its heartbeats come, but it answers none";
   if (report.contact == PeerReport::Contact::kNoData) cause = ": heartbeats pass, but data does not";
-  if (report.stands_still) cause = ": its disk or its range loop stands still";
+  if (report.stands_still) cause = ": its disk or its range loop is stalled";
   return fmt::format("node {} is {}reachable{}", report.node.value, report.liveness.reachable ? "" : "un", cause);
 }
 }  // namespace

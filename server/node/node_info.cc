@@ -107,7 +107,7 @@ bool Node::cluster_ready(std::string* why) const {
       std::ranges::count_if(state_.directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
   const size_t wanted = std::min<size_t>({state_.directory.cluster()->initial_nodes, static_cast<size_t>(staying), 5});
   if (configuration.joint() || configuration.voters.size() < wanted) {
-    return missing(why, fmt::format("group 0 has {} of {} voters", configuration.voters.size(), wanted));
+    return missing(why, fmt::format("the system range has {} of {} voters", configuration.voters.size(), wanted));
   }
   return true;
 }

@@ -38,14 +38,12 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   storage_.adopt(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
   if (recovery.suspect) {
-    loop_.note(
-        LogLevel::kError,
-        fmt::format("the log is damaged below what was acknowledged: {}. It is kept in {}/{}, and the replicas of "
-                    "this node are filled again by the leaders of their ranges",
-                    recovery.damage, paths.log, storage::kDamagedSegments));
+    loop_.note(LogLevel::kError, fmt::format("the log is corrupt below what was acknowledged: {}. It is kept in {}/{}, "
+                                             "and the replicas of this node are rebuilt by the leaders of their ranges",
+                                             recovery.damage, paths.log, storage::kDamagedSegments));
   } else if (recovery.torn_tail) {
     loop_.note(LogLevel::kInfo,
-               "the last write to the log is incomplete: cut off. A leader that has heard it acknowledged "
+               "the last write to the log is incomplete, and was truncated. A leader that has heard it acknowledged "
                "will say so, and send it again");
   }
 

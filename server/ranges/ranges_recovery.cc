@@ -22,7 +22,7 @@ Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup&
   const auto install = [&]() -> Result<void> {
     CAIRN_TRY(const std::string bytes, storage::read_file(*storage_.env().fs, join_path(dir, "META")));
     const auto meta = SnapshotMeta::decode(bytes);
-    if (!meta || meta->range != range) return Error{ErrorCode::kCorruption, dir + "/META is damaged"};
+    if (!meta || meta->range != range) return Error{ErrorCode::kCorruption, dir + "/META is corrupt"};
     return storage_.store().install_now(range, dir, meta->manifest, meta->position);
   };
   const auto installed = install();
@@ -86,7 +86,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
     position.term = group.start.ballot;
     const Error lost{
         ErrorCode::kCorruption,
-        "its rows end before its log begins: they were damaged, or the manifest that named their files is lost"};
+        "its rows end before its log begins: they were corrupt, or the manifest that named their files is lost"};
     CAIRN_TRY_VOID(storage_.store().condemn(id, position, lost));
   }
   consensus::RecoveredState state;

@@ -74,8 +74,8 @@ void ReplicaRepairs::watch(const Replica& replica) {
       !hopeless_.insert(replica.range()).second)
     return;
   loop_.note(LogLevel::kError, replica.range(),
-             fmt::format("it is damaged, and no other node has a copy. It stays as it is and "
-                         "serves nothing: restore a backup, or a copy of {}",
+             fmt::format("it is corrupt, and no other node has a replica. It stays as it is and serves nothing: "
+                         "restore a backup, or a copy of {}",
                          node_.options.data_dir));
 }
 
@@ -100,16 +100,15 @@ Result<void> ReplicaRepairs::find_leftovers() {
   }
   if (manifests_.empty()) return {};
   orphans_ = storage_.store().leftovers();
-  loop_.note(LogLevel::kError,
-             fmt::format("the manifest is damaged. It is kept as {}, and so are {} SSTables that it named, until other "
-                         "nodes have sent the ranges whose rows were in them",
-                         manifests_.back(), orphans_.size()));
+  loop_.note(LogLevel::kError, fmt::format("the manifest is corrupt. It is kept as {}, and so are {} SSTables that it "
+                                           "named, until other nodes have sent the ranges whose rows were in them",
+                                           manifests_.back(), orphans_.size()));
   return {};
 }
 
 // Manifests last: while one is there, the next start knows that the other files are of no use.
 void ReplicaRepairs::remove_leftovers() {
-  loop_.note(LogLevel::kInfo, "every replica is whole again: what was damaged is removed");
+  loop_.note(LogLevel::kInfo, "every replica is repaired: the corrupt files are removed");
   std::vector<std::string> files = std::exchange(orphans_, {});
   files.insert(files.end(), manifests_.begin(), manifests_.end());
   std::ranges::reverse(files);

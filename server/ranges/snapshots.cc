@@ -24,7 +24,7 @@ constexpr Duration kBurst = 10 * kMillisecond;     // that sending may be ahead 
 constexpr Duration kResumePause = 200 * kMillisecond;
 constexpr uint32_t kDoublingsMax = 5, kRefusalsInARowMax = 5;
 const std::string kRefused = "the receiver has refused it or has failed; its log says why";
-const std::string kNoRoomThere = "the receiver has no room for it";
+const std::string kNoRoomThere = "the receiver has no space for it";
 
 // In Multi-Paxos a candidate may lack what only a replica that has left knows to be chosen.
 bool may_send(const Replica* replica) {
@@ -238,7 +238,7 @@ bool Snapshots::keeps_pace(uint64_t id, uint64_t bytes) {
 void Snapshots::resume(Outgoing& out, uint64_t bytes) {
   if (!out.broken || out.reading || bytes > out.sent) return;
   loop_.note(LogLevel::kInfo, out.range,
-             fmt::format("the snapshot for node {} goes on at byte {}", out.peer.value, bytes));
+             fmt::format("the snapshot for node {} continues at byte {}", out.peer.value, bytes));
   out.broken = false;
   out.hash.reset();
   out.sent = out.confirmed = out.offset = bytes;

@@ -224,10 +224,10 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
   if (own_bytes > 0 && is_dispensable(replica, node_) && gains &&
-      storage_.store().space()->give_up(range,
-                                        "this stale copy was given up, so that a snapshot has room on the full disk")) {
+      storage_.store().space()->give_up(
+          range, "this stale replica was dropped to free space for a snapshot on the full disk")) {
     replica.step(consensus::Damaged{});
-    text += ", so the stale copy makes way for the next one";
+    text += ", so the stale replica is dropped to free space for the next one";
   }
   loop_.note(LogLevel::kWarn, range, text);
   const uint64_t room_here = std::max<uint64_t>(node_.full.account ? own_bytes : room, 1);
@@ -244,7 +244,7 @@ void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
     const auto& files = incoming.begin.files;
     if (crc32c(chunk->data) != chunk->crc || chunk->file >= files.size() ||
         chunk->offset + chunk->data.size() > files[chunk->file].bytes) {
-      return end_incoming(key, "a piece of it was damaged on its way");
+      return end_incoming(key, "a piece of it was corrupted in transit");
     }
     uint64_t place = chunk->offset;
     for (size_t file = 0; file < chunk->file; ++file) place += files[file].bytes;

@@ -151,7 +151,7 @@ void CommandRunner::start_again_later(WaitingCommand& waiting) {
 void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
   waiting.waits_for = WaitsFor::kRows;
   waiting.awaits_turn = true;
-  replica_.trace_wait(waiting.command.target(), "room in the memory budget");
+  replica_.trace_wait(waiting.command.target(), "space in the memory budget");
   evaluator_.memory().budget().await_turn(bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
     WaitingCommand* admitted = queues_.find(id);
     if (admitted == nullptr) return;

@@ -211,7 +211,7 @@ bool CommandRunner::execute(const CommandCall& call, RespWriter& reply) {
   if (waiting == nullptr) return true;
   const char* const pace = batches_.feed().holds_writes() ? "the feed to catch up" : "a flush";
   if (!detached && !locked)
-    replica_.trace_wait(call.target, behind ? "room in the log" : hold_back ? pace : "an earlier command on its key");
+    replica_.trace_wait(call.target, behind ? "space in the log" : hold_back ? pace : "an earlier command on its key");
   if (behind) {
     queues_.hold(*waiting, WaitsFor::kLog);
     replica_.metrics.writes_behind.add_owned();

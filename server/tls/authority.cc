@@ -97,7 +97,7 @@ Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, con
       authorities, [&](const Owned<X509>& one) { return X509_check_private_key(one.get(), signing.get()) == 1; });
   ERR_clear_error();
   if (authority == authorities.end()) {
-    return Error{ErrorCode::kInvalidArgument, fmt::format("the key in {} is that of no authority in {}",
+    return Error{ErrorCode::kInvalidArgument, fmt::format("the key in {} does not belong to any CA in {}",
                                                           config::visible(key.path), config::visible(bundle.path))};
   }
   Extensions extensions{{NID_basic_constraints, "critical,CA:FALSE"},

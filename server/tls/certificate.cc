@@ -104,7 +104,7 @@ Result<Certificates> parse_certificates(const PemFile& file) {
   while (all.size() < blocks) {
     all.emplace_back(PEM_read_bio_X509(in.get(), nullptr, no_passphrase, nullptr));
     if (!all.back())
-      return bad_file(file, fmt::format("is damaged in certificate {}: {}", all.size(), openssl_reason()));
+      return bad_file(file, fmt::format("is corrupt in certificate {}: {}", all.size(), openssl_reason()));
   }
   return all;
 }
@@ -117,7 +117,7 @@ Result<Owned<EVP_PKEY>> parse_private_key(const PemFile& file) {
   if (file.text.contains("-----BEGIN ENCRYPTED") || file.text.contains("Proc-Type: 4,ENCRYPTED"))
     return bad_file(file, "needs a passphrase: write the key without one, by `openssl pkey`");
   Owned<EVP_PKEY> key(PEM_read_bio_PrivateKey(reader_of(file).get(), nullptr, no_passphrase, nullptr));
-  if (!key) return bad_file(file, "is damaged: " + openssl_reason());
+  if (!key) return bad_file(file, "is corrupt: " + openssl_reason());
   ERR_clear_error();
   return key;
 }

@@ -62,7 +62,7 @@ Result<void> check_places(const CertsFolder& folder) {
   const fs::path way = fs::weakly_canonical(fs::absolute(folder.ca_key), ignored)
                            .lexically_relative(fs::weakly_canonical(fs::absolute(folder.dir), ignored));
   if (way.empty() || *way.begin() == "..") return {};
-  return refused_order(fmt::format("the authority's key {} must lie outside of {}: that folder goes to the nodes",
+  return refused_order(fmt::format("the CA's key {} must be outside {}: that folder goes to the nodes",
                                    folder.ca_key.string(), folder.dir.string()));
 }
 
@@ -77,15 +77,14 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
   for (const fs::path& path : {folder.dir / kBundleFile, folder.ca_key}) {
     if (is_there(path)) continue;
     return refused_order(
-        path.string() +
-        " does not exist: `cairnd cert create-ca` makes an authority, and --certs-dir and --ca-key name one");
+        path.string() + " does not exist: `cairnd cert create-ca` creates a CA, and --certs-dir and --ca-key name one");
   }
   CAIRN_TRY(const PemFile bundle, read_pem_file(folder.dir / kBundleFile));
   CAIRN_TRY(const PemFile signing, read_pem_file(folder.ca_key));
   CAIRN_TRY(const KeyPair pair, issue_certificate(bundle, signing, order));
   CAIRN_TRY(const auto made, certificates_in({certificate, pair.certificate}));
   if (made.front().ends <= folder.now) {
-    return refused_order(fmt::format("the authority of {} has expired on {}: `cairnd cert create-ca` makes a new one",
+    return refused_order(fmt::format("the CA of {} has expired on {}: `cairnd cert create-ca` makes a new one",
                                      folder.ca_key.string(), utc_text(made.front().ends)));
   }
   CAIRN_TRY_VOID(replace_pem(key, pair.key, true));
@@ -98,9 +97,8 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
 Result<CertsFolder::Written> CertsFolder::create_authority(int64_t lifetime) const {
   CAIRN_TRY_VOID(check_places(*this));
   if (!overwrite && is_there(ca_key)) {
-    return refused_order(
-        ca_key.string() +
-        " exists already. Name another --ca-key for a further authority; --overwrite replaces this key");
+    return refused_order(ca_key.string() +
+                         " exists already. Name another --ca-key for an additional CA; --overwrite replaces this key");
   }
   const fs::path path = dir / kBundleFile;
   PemFile bundle;

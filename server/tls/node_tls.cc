@@ -77,9 +77,8 @@ config::TlsFiles tls_files_of(const config::TlsSettings& settings, TlsUse use) {
 std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries) {
   std::vector<std::string> all;
   for (const TlsExpiry& expiry : expiries) {
-    const std::string text =
-        fmt::format("the {} in {} {} on {}", expiry.authority ? "authority" : "certificate", expiry.path,
-                    expiry.left_s > 0 ? "expires" : "has expired", utc_text(expiry.ends));
+    const std::string text = fmt::format("the {} in {} {} on {}", expiry.authority ? "CA" : "certificate", expiry.path,
+                                         expiry.left_s > 0 ? "expires" : "has expired", utc_text(expiry.ends));
     if (expiry.is_soon() && std::ranges::find(all, text) == all.end()) all.push_back(text);
   }
   return all;

@@ -72,8 +72,8 @@ Result<int64_t> verify_own(SSL_CTX* context, const TlsFileSet& files, int purpos
   }
   const std::string issuer = facts_of(*own).issuer, bundle = config::visible(files.ca.path);
   if (error == X509_V_ERR_CERT_HAS_EXPIRED)
-    return unfit(files.cert, fmt::format("is from an authority that has expired in {}: {}", bundle, issuer));
-  return unfit(files.cert, fmt::format("is from a foreign authority, {}, which {} does not have ({})", issuer, bundle,
+    return unfit(files.cert, fmt::format("is from a CA that has expired in {}: {}", bundle, issuer));
+  return unfit(files.cert, fmt::format("is from an unknown CA, {}, which {} does not have ({})", issuer, bundle,
                                        X509_verify_cert_error_string(error)));
 }
 
@@ -120,7 +120,7 @@ Result<void> TlsContext::load_bundle(int64_t now) {
   }
   authority_ends_ = ends;
   if (ends > now) return {};
-  return Error{ErrorCode::kInvalidArgument, fmt::format("every authority in {} has expired, the last one on {}",
+  return Error{ErrorCode::kInvalidArgument, fmt::format("every CA in {} has expired, the last one on {}",
                                                         config::visible(files_.ca.path), utc_text(ends))};
 }
 

@@ -40,7 +40,7 @@ std::string protocol_fault() {
     case SSL_R_HTTP_REQUEST: return std::string(kSpeaksNoTls);
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW: return "its version of TLS is too old";
-    case SSL_R_TLSV1_ALERT_UNKNOWN_CA: return "it does not know the authority of the certificate here";
+    case SSL_R_TLSV1_ALERT_UNKNOWN_CA: return "it does not know the CA of the certificate here";
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED: return "it says that the certificate here has expired";
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED: return "it wants to see a certificate";
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:

@@ -19,7 +19,7 @@ inline constexpr char kTlsFirstByte = 0x16;  // The first byte that a TLS client
 inline constexpr size_t kTlsRecordBytes = 16 * 1024;
 
 // The text of a failed handshake contains one of these if that is its cause.
-inline constexpr std::string_view kForeignAuthority = "is from a foreign authority";
+inline constexpr std::string_view kForeignAuthority = "is from an unknown CA";
 inline constexpr std::string_view kSpeaksNoTls = "it does not speak TLS";
 
 // Thread safety: one thread at a time.

@@ -246,7 +246,8 @@ Result<void> ImportSurvey::check_rules(const Key& key) {
   diverted_[holder] = key.text();
   const auto keyspace = facts_.keyspaces.find(holder);
   if (keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
-  return refusal(fmt::format("a rule gives {} to keyspace {}, which is convergent", key.text(), keyspace->second.name));
+  return refusal(
+      fmt::format("a rule gives {} to keyspace {}, which is eventually consistent", key.text(), keyspace->second.name));
 }
 
 Result<void> ImportSurvey::check_database(uint64_t database) {
@@ -263,7 +264,7 @@ Result<void> ImportSurvey::check_database(uint64_t database) {
   const auto size = target_.call(number, {"DBSIZE"});
   if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
   const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);  // a new one is like 0
-  if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is convergent");
+  if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is eventually consistent");
   const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
   plan_.databases[database] = number;

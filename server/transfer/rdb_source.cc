@@ -67,7 +67,7 @@ class RdbReader {
     if (in_.ok()) read_end();
     if (in_.ok() || !outcome_) return outcome_;
     const std::string why =
-        in_.fault().empty() ? fmt::format("the file is cut off at byte {}", in_.offset()) : in_.fault();
+        in_.fault().empty() ? fmt::format("the file is truncated at byte {}", in_.offset()) : in_.fault();
     return Error{ErrorCode::kCorruption, in_key_ ? key_.text() + ": " + why : why};
   }
 
@@ -99,7 +99,7 @@ class RdbReader {
     CommandsRead at{in_.offset()};
     CAIRN_TRY_VOID(read_commands(in_, at, UINT64_MAX, sink_));
     if (at.offset == in_.offset()) return {};
-    const std::string what = fmt::format("the command or transaction at byte {} is cut off", at.offset);
+    const std::string what = fmt::format("the command or transaction at byte {} is truncated", at.offset);
     if (place_ == FilePlace::kInner) return Error{ErrorCode::kCorruption, what + ", and further files follow"};
     sink_.warn(what + "; like Redis, Cairn drops it");
     return {};
@@ -109,7 +109,7 @@ class RdbReader {
     constexpr uint16_t kFirstWithChecksum = 5;
     const uint64_t computed = in_.checksum(), stated = version_ >= kFirstWithChecksum ? in_.u64() : 0;
     in_.need(stated == 0 || stated == computed,
-             fmt::format("the file is damaged: its checksum at byte {} does not fit", key_.offset + 1));
+             fmt::format("the file is corrupt: its checksum at byte {} does not match", key_.offset + 1));
   }
 
   void read_end() {

@@ -77,7 +77,7 @@ export function confirmFirst(name, text, act, word = "") {
   typed.addEventListener("input", () => {
     $("asker-yes").disabled = typed.value !== word;
   });
-  openAsker(name, word ? [holding("label", "", "Type ", make("code", "", word), " to go on ", typed)] : []);
+  openAsker(name, word ? [holding("label", "", "Type ", make("code", "", word), " to continue ", typed)] : []);
   tell(text);
   $("asker-yes").disabled = word !== "";
   $("asker-form").onsubmit = async (event) => {

@@ -31,7 +31,7 @@ function backupRow(backup) {
     actions = [
       action("Verify", "Verify " + id, () => order("POST", `/${id}/verify`)),
       action("Restore…", "Restore " + id, () => offerRestore(backup), "admin"),
-      action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} for good?`), "admin"),
+      action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} permanently?`), "admin"),
     ],
     whyKept = backup.before ? "Before " + backup.before : "For a restore",
     names = backup.keyspaces.map((name) => name + (backup.convergent.includes(name) ? " (not of one moment)" : ""));

@@ -10,7 +10,7 @@ const lastVerdict = { node: 0, at: 0 };
 // Nothing where the keyspaces differ.
 function replicasText({ keyspaces, nodes }) {
   const counts = new Set(keyspaces.map((k) => Math.min(k.replication_factor, nodes.total)));
-  return counts.size === 1 ? `, ${count([...counts][0], "copy", "copies")} of each key` : "";
+  return counts.size === 1 ? `, ${count([...counts][0], "replica", "replicas")} of each key` : "";
 }
 
 // What stands between backticks is a command.
@@ -29,7 +29,7 @@ export function showHealth(cluster) {
   $("others").replaceChildren();
   const nodes = cluster.nodes,
     copies = cluster.copies;
-  const text = { ok: "All is well", degraded: "Needs a look", failing: "Outage: some keys take no writes" };
+  const text = { ok: "Healthy", degraded: "Needs attention", failing: "Outage: some keys take no writes" };
   $("verdict").textContent =
     cluster.status === "failing" && copies.leaderless
       ? `Outage: ${copies.leaderless} of ${count(copies.ranges, "range")} without a leader or quorum`

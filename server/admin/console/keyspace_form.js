@@ -34,7 +34,7 @@ const FIELDS = [
   { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range", "compound"] },
   { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16", applies: (k) => ["hash", "compound"].includes(k.sharding) },
   { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
-  { name: "replication_factor", label: "Copies", most: 7, usual: "as the cluster" },
+  { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster" },
   {
     name: "durability",
     label: "Durability",
@@ -153,7 +153,7 @@ function request() {
 async function mayChange(path, body) {
   const { loss } = await askJson(path + "?dry_run=true", "PATCH", body);
   if (!loss) return true;
-  const question = `${sentence(loss)}. Choose Change again to go on.`,
+  const question = `${sentence(loss)}. Choose Change again to continue.`,
     wasAsked = $("keyspace-wrong").textContent === question;
   $("keyspace-wrong").textContent = question;
   return wasAsked;

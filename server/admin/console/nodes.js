@@ -68,6 +68,6 @@ $("join").addEventListener("click", () => {
     "Add a node",
     "Start cairnd on the new machine, with an empty data directory and this cluster's peer.secret:\n\n" +
       `cairnd start --config cairn.yaml --join ${member.peer_addr}\n\n` +
-      "It then takes its share of copies and leaderships by itself.",
+      "It then takes its share of replicas and leaderships automatically.",
   );
 });

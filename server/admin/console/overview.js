@@ -41,7 +41,7 @@ export function showNodesAtAGlance(latest = load) {
   load = latest;
   const many = state.nodes.length > NODES_SHOWN,
     shown = state.nodes.toSorted((a, b) => (many ? isWell(a) - isWell(b) : 0) || a.id - b.id).slice(0, NODES_SHOWN);
-  $("n-glance").textContent = many ? `${shown.length} of ${state.nodes.length}, the unwell ones first` : "";
+  $("n-glance").textContent = many ? `${shown.length} of ${state.nodes.length}, the unhealthy ones first` : "";
   fillTable("glance-nodes", shown.map(nodeRow));
 }
 
@@ -53,10 +53,10 @@ function showRangeCounts({ ranges, leaderless, refusing_writes: refusing, short_
   const troubles = [
     [leaderless, "without a leader"],
     [refusing, "without writes"],
-    [lacking, "short of a copy"],
+    [lacking, "under-replicated"],
   ].filter(([number]) => number > 0);
   const detail =
-    troubles.map(([number, text]) => `${plain.format(number)} ${text}`).join(", ") || "all copies are whole";
+    troubles.map(([number, text]) => `${plain.format(number)} ${text}`).join(", ") || "all replicas are healthy";
   say("glance-ranges", count(ranges, "range"), detail, leaderless + refusing > 0 ? "bad" : lacking > 0 ? "warn" : "");
 }
 

@@ -9,11 +9,11 @@ const TABLES = [
   {
     of: "protocols", title: "Without faults", names: KEYSPACE, bar: "sets_per_s",
     note: "“To Raft” is the rate divided by that of Raft. p50 and p99 are the times of a SET. Messages, round trips and syncs are those of all nodes, per SET. " +
-      "“Raft's p99 beside it” is the factor by which this keyspace slows a Raft keyspace on the same nodes.",
+      "“Effect on Raft's p99” is the factor by which this keyspace slows a Raft keyspace on the same nodes.",
     figures: [
       ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
       ["messages", "Messages", 2], ["round_trips", "Round trips", 2], ["syncs", "Syncs", 3],
-      ["raft_p99_beside", "Raft's p99 beside it", 2], ["errors", "Errors", 0],
+      ["raft_p99_beside", "Effect on Raft's p99", 2], ["errors", "Errors", 0],
     ],
   },
   {
@@ -46,8 +46,8 @@ const MEANINGS = new Map([
   ["raft-memory", "Raft that answers from the leader's memory. A failover or a crash loses the newest writes."],
   ["quorum", "No leader. Reads and writes each wait for two of three replicas, so a read meets the last write."],
   ["quorum-r1-w1", "No leader, and one replica is enough for a read or a write. Reads can be stale."],
-  ["quorum-sloppy", "Like quorum, but stand-ins take writes for missing replicas. Both sides of a cut go on."],
-  ["sites", "Each site takes writes by itself and sends them to the others later. Reads can be stale."],
+  ["quorum-sloppy", "Like quorum, but stand-ins take writes for missing replicas. Both sides of a network partition stay available."],
+  ["sites", "Each site takes writes independently and sends them to the others later. Reads can be stale."],
   ["uniform", "This load overwrites all keys equally often."],
   ["zipf", "This load overwrites a few keys far more often than the others."],
   ["insert", "This load writes every key once."],

@@ -55,7 +55,7 @@ const MEMORY_HELP = new Map([
   ["backups", "Chunks of a backup or a restore"],
   ["connections", "Buffers of clients"],
   ["allocator_free", "Kept by the allocator for reuse"],
-  ["other", "Code, stacks, and all that is not counted by itself"],
+  ["other", "Code, stacks, and everything not counted separately"],
 ]);
 
 // The node names the consumers of its memory, so a new one shows without a change here.

@@ -57,7 +57,7 @@ json backup_jobs_json(const BackupCatalog& catalog) {
     list.push_back(backup_job_json(catalog.last_serial + 1, {.store = queued->store}, "queued", text, {}, 0));
   }
   if (const auto& job = catalog.job) {
-    const std::string text = job->text() + (job->trouble.empty() ? "" : "; it goes on after this: " + job->trouble);
+    const std::string text = job->text() + (job->trouble.empty() ? "" : "; it continues after this: " + job->trouble);
     list.push_back(backup_job_json(job->serial, job->ordered(), "running", text, job->progress(), job->began_ms));
   }
   for (const BackupCatalog::Ended& one : std::views::reverse(catalog.ended))
@@ -196,7 +196,7 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
 
 void add_backup_routes(RouteTable& table, const AdminSources& sources) {
   const AdminSources& s = sources;
-  const Parameter store{.name = "store", .help = "of backup.stores; without it: the first", .example = "main"};
+  const Parameter store{.name = "store", .help = "of backup.stores; default: the first", .example = "main"};
   const Parameter id{
       .name = "id", .help = "of the backup, or latest, which skips safety backups", .example = "20260131-020000-1"};
   const auto flag = [](std::string_view name, std::string_view help) {
@@ -204,7 +204,7 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
         .name = name, .kind = ParameterKind::kChoice, .help = help, .example = "true", .choices = "true|false"};
   };
   const Answer unknown{404, kProblemJson, "Problem", "No such store"};
-  const Answer refused{409, kProblemJson, "Problem", "It cannot be, and why"};
+  const Answer refused{409, kProblemJson, "Problem", "The request is refused, with the reason"};
   const auto add_job = [&](std::string_view method, std::string_view path, std::string_view name,
                            std::string_view summary, Access access, BackupOrder::Kind kind,
                            std::vector<Parameter> parameters) {
@@ -233,14 +233,14 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
                                unknown,
                                refused},
                    .run = [&s](const CallPointer& call, const AdminDone& done) { list_stored(s, call, done); }});
-  add_job("POST", "/v1/backups", "createBackup", "Backs one moment of the cluster up", Access::kOperator, Kind::kCreate,
-          {store});
-  add_job("DELETE", "/v1/backups/{id}", "deleteBackup", "Deletes a backup, and the chunks that no other one has",
+  add_job("POST", "/v1/backups", "createBackup", "Backs up a consistent snapshot of the cluster", Access::kOperator,
+          Kind::kCreate, {store});
+  add_job("DELETE", "/v1/backups/{id}", "deleteBackup", "Deletes a backup, and the chunks that no other backup uses",
           Access::kAdmin, Kind::kDelete, {{.name = "id", .help = "of the backup", .example = id.example}, store});
   add_job("POST", "/v1/backups/{id}/verify", "verifyBackup", "Reads and checks all chunks of a backup",
           Access::kOperator, Kind::kVerify, {id, store, flag("deep", "true: it reads every key too")});
   add_job("POST", "/v1/backups/{id}/restore", "restoreBackup",
-          "Writes a backup, or one of its keyspaces, into this cluster", Access::kAdmin, Kind::kRestore,
+          "Restores a backup, or one of its keyspaces, into this cluster", Access::kAdmin, Kind::kRestore,
           {id,
            store,
            {.name = "keyspace", .help = "only this one", .example = "default"},
@@ -250,7 +250,7 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
   table.push_back({.method = "GET",
                    .path = "/v1/backup-jobs",
                    .id = "listBackupJobs",
-                   .summary = "The job on backups that runs, and how the last ones have ended",
+                   .summary = "The running backup job, and the results of recent ones",
                    .access = Access::kViewer,
                    .parameters = {},
                    .body = {},
@@ -273,7 +273,7 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
   table.push_back({.method = "PUT",
                    .path = "/v1/backup-schedules/{store}",
                    .id = "putBackupSchedule",
-                   .summary = "Says how often a store gets a backup, and which ones it keeps",
+                   .summary = "Sets a store's backup schedule and retention",
                    .access = Access::kAdmin,
                    .parameters = {{.name = "store", .help = "of backup.stores", .example = "main"}},
                    .body = "BackupSchedule",

@@ -67,17 +67,17 @@ json messages_of(const NodeAdmin& node, const Advice& advice, const std::string&
   }
   for (const HealthMessage& m : advice.warnings) list.push_back(message(m.name, m.error, m.text, m.hint, m.nodes));
   if (!not_ready.empty()) {
-    list.push_back(message("not_ready", false, not_ready, "It passes by itself once enough nodes are up."));
+    list.push_back(message("not_ready", false, not_ready, "This resolves automatically once enough nodes are up."));
   }
   if (!node.has_memory()) {
     list.push_back(message("flushes_lag", false, "writes wait for memtables to be flushed",
-                           "The disk is slower than the writes; it passes when they ebb."));
+                           "The disk is slower than the writes; this ends when the write load drops."));
   }
   return list;
 }
 
 void add_tls_messages(json& list, const NodeAdmin& node, const NodeTls& tls) {
-  constexpr std::string_view kRenew = "Put a new one in its place; the node takes it within 10 s.";
+  constexpr std::string_view kRenew = "Replace it; the node loads the new one within 10 s.";
   for (const std::string& text : near_ends(tls.expiries()))
     list.push_back(message("certificate_expires", false, text, kRenew));
   for (const PeerView& peer : node.peers()) {
@@ -92,19 +92,18 @@ void add_tls_messages(json& list, const NodeAdmin& node, const NodeTls& tls) {
   }
   for (const std::string& fault : tls.faults()) {
     list.push_back(message("certificate_not_loaded", false, fault,
-                           "The old certificates stay in use, but the node would not start again. Mend the file."));
+                           "The old certificates stay in use, but the node would not start again. Fix the file."));
   }
 }
 
 void add_tls_findings(json& warnings, json& notes, const TlsFindings& findings) {
   for (const std::string& text : findings.of_peers) {
-    warnings.push_back(message("certificate_refused", false, text,
-                               "Restart neither node yet. Give all nodes every authority that is in use, or put the "
-                               "earlier certificate back."));
+    warnings.push_back(message(
+        "certificate_refused", false, text,
+        "Restart neither node yet. Give all nodes every CA that is in use, or put the earlier certificate back."));
   }
   for (const std::string& text : findings.of_clients)
-    notes.push_back(
-        status_note("certificate_unfit", text, "Put a new one in its place; the node takes it within 10 s."));
+    notes.push_back(status_note("certificate_unfit", text, "Replace it; the node loads the new one within 10 s."));
 }
 
 // Only a password that lets anybody in is a warning. A node beyond loopback must have one, used or not.
@@ -250,7 +249,7 @@ void add_cluster_routes(RouteTable& table, const AdminSources& s) {
   table.push_back({.method = "GET",
                    .path = "/v1/cluster",
                    .id = "getCluster",
-                   .summary = "Is the cluster well, and if not, why",
+                   .summary = "Cluster health, with the cause of each problem",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {},

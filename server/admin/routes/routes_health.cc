@@ -41,7 +41,7 @@ class NodeCatchUpSource final : public CatchUpSource {
     if (self == nodes.end()) return "this node has not read its own record yet";
     for (const auto& [id, record] : nodes) {
       if (id != self->first && record.leaves() && record.addresses.peer == self->second.addresses.peer)
-        return fmt::format("the copies of node {}, which this node replaces, are not all made again yet", id.value);
+        return fmt::format("the replicas of node {}, which this node replaces, are not all rebuilt yet", id.value);
     }
     return {};
   }
@@ -102,7 +102,7 @@ Handler liveness_handler(const AdminSources& s) {
   if (s.loop != nullptr) watchdog->watch(*s.loop);
   return [watchdog](const CallPointer& call, const AdminDone& done) {
     const std::optional<Duration> stall = has_probe_option(*call, "loop") ? watchdog->stall() : std::nullopt;
-    done(probe_reply(stall ? fmt::format("the range loop has stood still for {} s", *stall / kSecond) : ""));
+    done(probe_reply(stall ? fmt::format("the range loop has been stalled for {} s", *stall / kSecond) : ""));
   };
 }
 
@@ -150,7 +150,7 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
                    .access = Access::kOpen,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {probe_option(
-                       "loop", "without a value, or true: fails too when the range loop has stood still for 30 s")},
+                       "loop", "without a value, or true: fails too when the range loop has been stalled for 30 s")},
                    .body = {},
                    .answers = {{200, kText, "", "It does"}, {503, kProblemJson, "Problem", "The range loop hangs"}},
                    .run = liveness_handler(s)});
@@ -159,12 +159,12 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
        .path = "/readyz",
        .id = "getReady",
        .summary =
-           "The node serves: the ranges exist, each one here has a leader, and the node is neither slow nor cut off",
+           "The node serves: the ranges exist, each one here has a leader, and the node is neither slow nor isolated",
        .access = Access::kOpen,
        .runs_on = RunsOn::kRangeLoop,
        .parameters = {probe_option("caught_up",
-                                   "without a value, or true: waits until the node's copies have caught up; from then "
-                                   "on it fails only while the node stops or knows no leader at all")},
+                                   "without a value, or true: waits until the node's replicas have caught up; from "
+                                   "then on it fails only while the node stops or knows no leader at all")},
        .body = {},
        .answers = {{200, kText, "", "It does"}, {503, kProblemJson, "Problem", "Not yet, or no longer"}},
        .run = readiness_handler(s)});

@@ -74,7 +74,7 @@ Route history_route(const AdminSources& sources, std::shared_ptr<const MemberSta
           .runs_on = RunsOn::kRangeLoop,
           .parameters = {{.name = "span",
                           .kind = ParameterKind::kChoice,
-                          .help = "how far back the points go; without it: 1h",
+                          .help = "how far back the points go; default: 1h",
                           .example = "5m",
                           .choices = "5m|1h|24h"},
                          {.name = "nodes",

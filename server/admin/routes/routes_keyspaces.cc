@@ -175,7 +175,7 @@ json loss_of_change(const Directory& directory, KeyspaceId id, const json& body)
   take_choices(body, after);
   std::vector<std::string> losses;
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
-    losses.push_back(fmt::format("keeps only {} of its {} copies", after.replication_factor, copies));
+    losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
   if (after.retention_ms < before.retention_ms) {
     const std::string time = long_duration_text(after.retention_ms);
     losses.push_back(fmt::format("drops all that is older than {}{}", time, time.ends_with('m') ? " (minutes)" : ""));
@@ -474,11 +474,11 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
   const AdminSources& s = sources;
   const Parameter name{.name = "name", .help = "name of the keyspace", .example = "default"};
   const Answer unknown{404, kProblemJson, "Problem", "No such keyspace"};
-  const Answer refused{409, kProblemJson, "Problem", "It cannot be, and why"};
+  const Answer refused{409, kProblemJson, "Problem", "The request is refused, with the reason"};
   table.push_back({.method = "GET",
                    .path = "/v1/keyspaces",
                    .id = "listKeyspaces",
-                   .summary = "The keyspaces and how they are kept",
+                   .summary = "The keyspaces and their settings",
                    .access = Access::kViewer,
                    .parameters = {},
                    .body = {},
@@ -517,7 +517,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
       {.method = "PATCH",
        .path = "/v1/keyspaces/{name}",
        .id = "patchKeyspace",
-       .summary = "Chooses how a keyspace is compacted, compressed and placed, on all nodes at once and for good",
+       .summary = "Chooses how a keyspace is compacted, compressed and placed, persistently and on all nodes at once",
        .access = Access::kAdmin,
        .parameters = {name, dry_run_parameter()},
        .body = "KeyspaceChange",

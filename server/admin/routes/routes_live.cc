@@ -164,7 +164,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
          .parameters = {},
          .body = "ConfigChanges",
          .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/ConfigChange"}})",
-                      "What is another value now"},
+                      "The values that changed"},
                      {412, kProblemJson, "Problem", "If-Match names another state of the configuration"}},
          .run = [&s](const CallPointer& call, const AdminDone& done) { patch(s, call, done); }});
   }
@@ -173,7 +173,7 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
         {.method = "GET",
          .path = "/v1/node/slow-commands",
          .id = "listSlowCommands",
-         .summary = "The newest commands of this node's clients that took long, as SLOWLOG keeps them",
+         .summary = "Recent slow commands of this node's clients, as in SLOWLOG",
          .access = Access::kOperator,
          .runs_on = RunsOn::kRangeLoop,
          .parameters = {{.name = "limit",

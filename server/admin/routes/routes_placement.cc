@@ -76,7 +76,7 @@ Route route_of(const AdminSources& s, Operation operation) {
           .answers = {{200, kJson, "Grant", "What would happen"},
                       {202, kJson, "Grant", "What happens now, and the job that does it"},
                       {404, kProblemJson, "Problem", "No such range or node"},
-                      {409, kProblemJson, "Problem", "It cannot be, and why"}},
+                      {409, kProblemJson, "Problem", "The request is refused, with the reason"}},
           .run = run};
 }
 
@@ -123,7 +123,7 @@ void add_placement_routes(RouteTable& table, const AdminSources& sources) {
   using Kind = Request::Kind;
   const Parameter from{.name = "from",
                        .kind = ParameterKind::kNode,
-                       .help = "node that loses its copy",
+                       .help = "node that loses its replica",
                        .example = "1",
                        .required = true};
   const Parameter to{
@@ -139,20 +139,28 @@ void add_placement_routes(RouteTable& table, const AdminSources& sources) {
                       .help = "the same in an ordered keyspace: first key of the new range",
                       .example = "m"};
   for (Operation& operation : std::vector<Operation>{
-           {Kind::kSplit, "/v1/ranges/{id}/split", "splitRange", "Makes two ranges of one", {slot, key}},
-           {Kind::kMerge, "/v1/ranges/{id}/merge", "mergeRange", "Makes one range of this one and its right neighbour"},
-           {Kind::kMove, "/v1/ranges/{id}/move", "moveRange", "Moves one copy of a range to another node", {from, to}},
-           {Kind::kTransfer, "/v1/ranges/{id}/transfer", "transferRange", "Lets another node lead a range", {to}},
-           {Kind::kDrain, "/v1/nodes/{id}/drain", "drainNode", "Takes the leaderships from a node until it is resumed"},
-           {Kind::kResume, "/v1/nodes/{id}/resume", "resumeNode", "Ends a drain, or takes a decommission back"},
+           {Kind::kSplit, "/v1/ranges/{id}/split", "splitRange", "Splits a range in two", {slot, key}},
+           {Kind::kMerge, "/v1/ranges/{id}/merge", "mergeRange", "Merges this range with its right neighbour"},
+           {Kind::kMove,
+            "/v1/ranges/{id}/move",
+            "moveRange",
+            "Moves one replica of a range to another node",
+            {from, to}},
+           {Kind::kTransfer,
+            "/v1/ranges/{id}/transfer",
+            "transferRange",
+            "Transfers a range's leadership to another node",
+            {to}},
+           {Kind::kDrain, "/v1/nodes/{id}/drain", "drainNode", "Moves all leaders off a node until it is resumed"},
+           {Kind::kResume, "/v1/nodes/{id}/resume", "resumeNode", "Ends a drain, or cancels a decommission"},
            {Kind::kDecommission, "/v1/nodes/{id}/decommission", "decommissionNode",
-            "Moves all copies away from a node, running or dead, and removes it for good"}}) {
+            "Moves all replicas away from a node, running or dead, and removes it permanently"}}) {
     table.push_back(route_of(sources, std::move(operation)));
   }
   table.push_back({.method = "GET",
                    .path = "/v1/balancer/decisions",
                    .id = "listDecisions",
-                   .summary = "What was decided about ranges lately, and why",
+                   .summary = "Recent decisions about ranges, with their reasons",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {},

@@ -292,7 +292,7 @@ void add_range_routes(RouteTable& table, const AdminSources& s) {
              .high = kPageMax},
             {.name = "wait_ms",
              .kind = ParameterKind::kNumber,
-             .help = "how long a list waits for the leaders, 3000 without it; the others count as leaderless",
+             .help = "how long a list waits for the leaders, 3000 by default; the others count as leaderless",
              .example = "500",
              .low = 1,
              .high = kConfirmLimit / kMillisecond},

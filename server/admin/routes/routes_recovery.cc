@@ -59,11 +59,11 @@ Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
   }
   if (staying.empty()) {
     return {.status = 409,
-            .detail = "these nodes have left the cluster or are leaving it, and every range goes on without them",
-            .hint = "There is nothing to recover. `cairnd status` says whether ranges lack copies."};
+            .detail = "these nodes have left the cluster or are leaving it, and every range continues without them",
+            .hint = "There is nothing to recover. `cairnd status` says whether ranges lack replicas."};
   }
   return {.status = 409,
-          .detail = "every range keeps a majority without these nodes, and enough copies to elect and to write",
+          .detail = "every range keeps a majority without these nodes, and enough replicas to elect and to write",
           .hint = fmt::format("Run `cairnd node decommission` for node{} {}: that loses nothing.",
                               staying.size() == 1 ? "" : "s", fmt::join(staying, ", "))};
 }
@@ -86,8 +86,8 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
   const auto empty = static_cast<size_t>(
       std::ranges::count_if(losses->ranges, [](const auto& loss) { return loss.survivors.empty(); }));
   const std::string effect = fmt::format(
-      "{} ranges go on with their surviving copies, and lose the writes that these had not received. {} ranges have no "
-      "surviving copy, and lose all their keys",
+      "{} ranges continue with their surviving replicas, and lose the writes that these had not received. {} ranges "
+      "have no surviving replica, and lose all their keys",
       losses->ranges.size() - empty, empty);
   json identities = json::array(), others = json::array();
   for (const NodeId id : losses->other_nodes) others.push_back(id.value);
@@ -105,7 +105,8 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
       {.method = "POST",
        .path = "/v1/recovery",
        .id = "recover",
-       .summary = "Shows what is lost if the cluster goes on without a majority; with `apply` this node goes on",
+       .summary =
+           "Shows what is lost if the cluster continues without a majority; with `apply` this node starts the recovery",
        .access = Access::kAdmin,
        .parameters = {{.name = "lost",
                        .help = "numbers or names of the nodes that never come back",
@@ -113,14 +114,14 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
                        .required = true},
                       {.name = "apply",
                        .kind = ParameterKind::kChoice,
-                       .help = "true: this node gives them up for good",
+                       .help = "true: this node abandons them permanently",
                        .example = "false",
                        .choices = "true|false"}},
        .body = {},
        .answers = {{200, kJson, "Recovery", "What would happen"},
-                   {202, kJson, "Recovery", "This node has given them up; the other survivors need the same request"},
+                   {202, kJson, "Recovery", "This node has abandoned them; the other survivors need the same request"},
                    {404, kProblemJson, "Problem", "No such node"},
-                   {409, kProblemJson, "Problem", "It cannot be, or it is not needed"}},
+                   {409, kProblemJson, "Problem", "Recovery is impossible or not needed"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) { done(recover(*sources.node, *call)); }});
 }
 

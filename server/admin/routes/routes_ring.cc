@@ -70,7 +70,7 @@ void add_ring_routes(RouteTable& table, const AdminSources& s) {
        .id = "getRing",
        .summary = "The hash ring with its virtual nodes, and the places of a keyspace's ranges on it",
        .access = Access::kViewer,
-       .parameters = {{.name = "keyspace", .help = "name of a keyspace; without it: default", .example = "default"}},
+       .parameters = {{.name = "keyspace", .help = "name of a keyspace; default: default", .example = "default"}},
        .body = {},
        .answers = {{200, kJson, "Ring", "Of the nodes that are not drained and do not leave"},
                    {404, kProblemJson, "Problem", "No such keyspace"}},

@@ -42,7 +42,7 @@ bool update_scrub_job(const AdminSources& s, const std::string& id) {
     s.jobs->end(id, Job::State::kCancelled, std::string(kCancelledReason));
   } else if (status.errors != 0) {
     const std::string first = status.findings.empty() ? "" : "; the first: " + status.findings.front().damage;
-    s.jobs->end(id, Job::State::kFailed, fmt::format("{} SSTables are damaged or unreadable{}", status.errors, first));
+    s.jobs->end(id, Job::State::kFailed, fmt::format("{} SSTables are corrupt or unreadable{}", status.errors, first));
   } else {
     s.jobs->end(id, Job::State::kDone);
   }
@@ -102,7 +102,7 @@ void add_scrub_routes(RouteTable& table, const AdminSources& s) {
   table.push_back({.method = "GET",
                    .path = "/v1/storage/scrub",
                    .id = "getScrub",
-                   .summary = "How far the newest scrub of this node is, and what it has found",
+                   .summary = "Progress and findings of this node's latest scrub",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = {},
@@ -115,7 +115,7 @@ void add_scrub_routes(RouteTable& table, const AdminSources& s) {
       {.method = "DELETE",
        .path = "/v1/storage/scrub",
        .id = "cancelScrub",
-       .summary = "Ends the scrub that is under way on this node",
+       .summary = "Cancels the scrub that is running on this node",
        .access = Access::kOperator,
        .runs_on = RunsOn::kRangeLoop,
        .parameters = {},

@@ -213,7 +213,7 @@ class Flush : public std::enable_shared_from_this<Flush> {
       const Duration pause = job_.empty() ? kFlushLook : 10 * kFlushLook;
       s_.range_executor->run_after(pause, [self = shared_from_this()] { self->look(); });
     } else if (damaged_ != 0) {
-      s_.jobs->end(job_, Job::State::kFailed, fmt::format("{} damaged replicas were not flushed", damaged_));
+      s_.jobs->end(job_, Job::State::kFailed, fmt::format("{} corrupt replicas were not flushed", damaged_));
     } else {
       s_.jobs->end(job_, Job::State::kDone);
     }
@@ -325,7 +325,7 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
   table.push_back({.method = "GET",
                    .path = "/v1/storage/amplification",
                    .id = "getStorageAmplification",
-                   .summary = "What keeping rows in sorted runs has cost this node's replicas since it started",
+                   .summary = "Write, read and space amplification of this node's replicas since it started",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = replica_parameters(),
@@ -340,13 +340,13 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
   table.push_back({.method = "POST",
                    .path = "/v1/storage/flush",
                    .id = "flushStorage",
-                   .summary = "Writes the memtables of this node's replicas out",
+                   .summary = "Flushes the memtables of this node's replicas to disk",
                    .access = Access::kOperator,
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = storage_work_parameters(),
                    .body = {},
                    .answers = {{200, kJson, "StorageFlush", "What was applied when this was asked lies in SSTables"},
-                               {202, kJson, "StorageFlush", "Not all of it yet; it goes on as a job"},
+                               {202, kJson, "StorageFlush", "Not finished yet; it continues as a job"},
                                {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
                    .run = storage_work_handler<Flush>(s)});
   table.push_back(
@@ -359,7 +359,7 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
        .parameters = storage_work_parameters(),
        .body = {},
        .answers = {{200, kJson, "StorageCompaction", "It is done"},
-                   {202, kJson, "StorageCompaction", "Not all of it yet; it goes on as a job"},
+                   {202, kJson, "StorageCompaction", "Not finished yet; it continues as a job"},
                    {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
        .run = storage_work_handler<FullCompaction>(s)});
 }

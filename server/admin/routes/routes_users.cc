@@ -289,7 +289,7 @@ Route user_route(const AdminSources& s, std::string_view method, std::string_vie
                  std::vector<Parameter> parameters = {}, std::string_view body = {}) {
   if (path.contains('{') || id == "createToken")
     answers.push_back({404, kProblemJson, "Problem", "No such user or token"});
-  if (method != "GET") answers.push_back({409, kProblemJson, "Problem", "It cannot be, and why"});
+  if (method != "GET") answers.push_back({409, kProblemJson, "Problem", "The request is refused, with the reason"});
   return {.method = method,
           .path = path,
           .id = id,
@@ -333,14 +333,14 @@ void add_user_routes(RouteTable& table, const AdminSources& s) {
   table.push_back(user_route(s, "GET", "/v1/tokens", "listTokens", "The caller's tokens; for an admin, all", kViewer,
                              {{200, kJson, "Tokens", "Without their secrets"}}, list_tokens));
   table.push_back(user_route(
-      s, "POST", "/v1/tokens", "createToken", "Makes a bearer token for the caller; an admin may name another user",
+      s, "POST", "/v1/tokens", "createToken", "Creates a bearer token for the caller; an admin may name another user",
       kViewer, {{201, kJson, "Token", "With its secret, which is shown only now"}}, create_token, {}, "NewToken"));
   table.push_back(user_route(s, "DELETE", "/v1/tokens/{name}", "revokeToken", "Revokes a token", kViewer,
                              {{200, kJson, "Deleted", "It is gone"}}, revoke_token,
                              {{.name = "name", .help = "name of the token", .example = "laptop"},
                               {.name = "user", .help = "its user, if that is not the caller", .example = "alice"}}));
   table.push_back(user_route(s, "POST", "/v1/acl/import", "importUsers",
-                             "Takes the users of an ACL file or a redis.conf, all or none", kAdmin,
+                             "Imports the users of an ACL file or a redis.conf, all or none", kAdmin,
                              {{200, kJson, "Import", "What has changed, or would"}}, import_users,
                              {dry_run_parameter()}, R"({"type": "string", "description": "the file"})"));
   table.back().body_type = "text/plain";

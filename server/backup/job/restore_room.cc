@@ -35,7 +35,7 @@ Result<void> check_room_for_restore(BackupTask& backup_task, const RestoreLoad& 
   for (uint64_t looks = 1;; ++looks) {
     CAIRN_TRY(const uint64_t room, room_for_load(backup_task, load));
     if (needed <= room) return {};
-    const std::string shortage = fmt::format("too little room: it needs {} bytes, and has {}", needed, room);
+    const std::string shortage = fmt::format("not enough free space: it needs {} bytes, and has {}", needed, room);
     if (!backup_task.job.restored.admitted) {
       return Error{ErrorCode::kNoSpace, shortage +
                                             ". Free its disk or raise its disk.budget. If the other nodes are a "

@@ -170,7 +170,8 @@ class Restoration {
 
   Result<void> check_empty(KeyspaceId saved, KeyspaceId live) {
     if (consensus::is_convergent(live) && !consensus::is_convergent(saved))
-      return objection("the keyspace {} of the cluster is convergent, and that of the backup is not", name_of(saved));
+      return objection("the keyspace {} of the cluster is eventually consistent, and that of the backup is not",
+                       name_of(saved));
     CAIRN_TRY(const auto databases, databases_of(saved));
     for (const auto& [from, database] : databases) {
       if (replaces(live, database)) continue;

@@ -135,9 +135,10 @@ Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) 
 Result<CatalogEdit> check_room(const BackupTask& backup_task, const Store& store) {
   const uint64_t needed = backup_task.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
   if (needed <= room) return next_stage(Stage::kCopy);
-  return Error{ErrorCode::kNoSpace, fmt::format("too little room: the backup needs {} bytes, and the store {} has {}. "
-                                                "Nothing was copied",
-                                                needed, store.name(), room)};
+  return Error{
+      ErrorCode::kNoSpace,
+      fmt::format("not enough free space: the backup needs {} bytes, and the store {} has {}. Nothing was copied",
+                  needed, store.name(), room)};
 }
 
 Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& store) {

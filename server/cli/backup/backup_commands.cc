@@ -136,7 +136,7 @@ Result<void> verify_saved(const OperatorCall& call) {
 }
 
 Result<void> delete_saved(const OperatorCall& call) {
-  CAIRN_TRY_VOID(call.confirm(fmt::format("backup {} is deleted for good", call.input.text("backup"))));
+  CAIRN_TRY_VOID(call.confirm(fmt::format("backup {} is permanently deleted", call.input.text("backup"))));
   return run_backup_job(call, "DELETE", backup_path(call));
 }
 
@@ -259,11 +259,11 @@ Result<void> show_backup_status(const OperatorCall& call) {
 }  // namespace
 
 void add_backup_commands(CliTable& table) {
-  const CliArgument store{"--store", "STORE", "of backup.stores; default: the first"};
+  const CliArgument store{"--store", "STORE", "one of backup.stores; default: the first"};
   const CliArgument any{"backup", "BACKUP", "its id; default: latest, which skips safety backups"};
   const auto or_alone = [](std::vector<CliArgument> arguments) {
     arguments.insert(arguments.end(),
-                     {{"--from", "PLACE", "ask no cluster, and read this directory or URL of a bucket"},
+                     {{"--from", "PLACE", "read this directory or bucket URL directly, without a cluster"},
                       {"--key-file", "FILE", "with --from: as backup.key_file"},
                       {"--credentials-file", "FILE", "with --from: as backup.credentials_file"},
                       {"--store-cacert", "FILE", "with --from: as backup.ca_file"}});
@@ -271,8 +271,8 @@ void add_backup_commands(CliTable& table) {
   };
   table.insert(
       table.end(),
-      {{.name = "backup", .summary = "back a running cluster up, and restore into one"},
-       operator_command("backup create", "write one moment of the whole cluster to a store",
+      {{.name = "backup", .summary = "back up and restore a running cluster"},
+       operator_command("backup create", "write a consistent snapshot of the whole cluster to a store",
                         {store, kNoWaitOption, kTimeoutOption},
                         [](const OperatorCall& call) { return run_backup_job(call, "POST", "/v1/backups"); }),
        operator_command("backup list", "list the backups in a store", or_alone({store}), list_saved),
@@ -283,28 +283,28 @@ void add_backup_commands(CliTable& table) {
                                   kNoWaitOption,
                                   kTimeoutOption}),
                         verify_saved),
-       operator_command("backup delete", "delete a backup, and the chunks that no other one has",
+       operator_command("backup delete", "delete a backup, and the chunks that no other backup uses",
                         {{"backup", "BACKUP", "its id", true}, store, kYesOption, kNoWaitOption, kTimeoutOption},
                         delete_saved),
-       operator_command("backup restore", "write a backup, or one keyspace of it, into the cluster",
+       operator_command("backup restore", "restore a backup, or one keyspace of it, into the cluster",
                         {any,
                          store,
                          {"--at", "TIME", "the latest backup up to this time, such as 2026-12-30T14:05Z"},
                          {"--keyspace", "NAME", "only this keyspace"},
-                         {"--as", "NAME", "with --keyspace: the name that it gets"},
+                         {"--as", "NAME", "with --keyspace: restore it under this name"},
                          {"--replace", "", "back up the keyspaces that exist, and empty them first"},
                          kYesOption,
-                         {"--users", "", "the users too, in place of those with the same names"},
+                         {"--users", "", "also restore users, replacing those with the same names"},
                          kNoWaitOption,
                          kTimeoutOption},
                         restore_saved),
-       operator_command("backup schedule", "say how often a store gets a backup, and which ones it keeps",
+       operator_command("backup schedule", "set a store's backup schedule and retention",
                         {store,
-                         {"--every", "TIME", "from one backup to the next, such as 6h"},
-                         {"--keep-last", "N", "so many of the newest stay"},
-                         {"--keep-for", "TIME", "younger ones stay, such as 30d"},
+                         {"--every", "TIME", "interval between backups, such as 6h"},
+                         {"--keep-last", "N", "keep this many of the newest backups"},
+                         {"--keep-for", "TIME", "keep backups for this long, such as 30d"},
                          {"--before-flush", "", "FLUSHALL, FLUSHDB and the deletion of a keyspace wait for a backup"},
-                         {"--off", "", "only on request, and all stay"}},
+                         {"--off", "", "back up only on request, and keep all backups"}},
                         schedule_backups),
        operator_command("backup status", "show the stores with their schedules, and the last jobs", {},
                         show_backup_status)});

@@ -41,7 +41,7 @@ void suggest_first_steps(const DemoClusterDirectory& files, const LabCluster& ri
   const char* fate = files.options().ephemeral ? " (removed at the end)" : "";
   say(fmt::format("data in {}{}", files.dir().string(), files.resumed() ? " (resumed)" : fate));
   const std::string& authority = files.ca_file();
-  if (!authority.empty()) say("clients need TLS, and the authority " + authority);
+  if (!authority.empty()) say("clients need TLS, and the CA " + authority);
   say(fmt::format("try: redis-cli {0}-p {1} set hello world; redis-cli {0}-p {2} get hello",
                   authority.empty() ? "" : "--tls --cacert " + authority + " ", port, port + nodes - 1));
   if (files.options().lab) {

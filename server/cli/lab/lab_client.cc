@@ -106,7 +106,7 @@ Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& 
 CliCommand lab_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
                        OperatorRun run) {
   arguments.insert(arguments.end(), {{"--port", "PORT", "the --port of the demo (6379)"},
-                                     {"--token-file", "FILE", "its first line is the admin.token of the demo"},
+                                     {"--token-file", "FILE", "file whose first line is the admin.token of the demo"},
                                      {"--json", "", "print JSON, for programs"}});
   return {.name = name,
           .summary = summary,
@@ -143,11 +143,11 @@ void add_lab_switch_commands(CliTable& table) {
   const CliArgument other{"b", "SIDE", "the other node or site; default: all others"};
   table.insert(
       table.end(),
-      {{.name = "lab", .summary = "disturb the nodes and links of `cairnd demo --lab`"},
+      {{.name = "lab", .summary = "inject faults into the nodes and links of `cairnd demo --lab`"},
        lab_command("lab status", "show the nodes, what each says, and the disturbed links", {}, show_lab_status),
-       lab_node_command("lab kill", "end a node without warning"),
+       lab_node_command("lab kill", "kill a node without warning"),
        lab_node_command("lab pause", "freeze a node; its connections stay open"),
-       lab_node_command("lab resume", "let a paused node go on"),
+       lab_node_command("lab resume", "resume a paused node"),
        lab_node_command("lab start", "start a dead node again"),
        lab_command("lab add", "start one more node, which joins the cluster", {},
                    [](const OperatorCall& call) { return throw_lab_switch(call, "/v1/lab/nodes"); }),
@@ -160,7 +160,7 @@ void add_lab_switch_commands(CliTable& table) {
                          other}),
        lab_link_command("lab part", "cut all links between two sites",
                         {{"a", "SITE", "a site", true}, {"b", "SITE", "the other site; default: all others"}}),
-       lab_link_command("lab heal", "end cuts and delays",
+       lab_link_command("lab heal", "restore cut or delayed links",
                         {{"a", "SIDE", "a node or a site; default: all links"}, other})});
 }
 

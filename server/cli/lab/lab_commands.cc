@@ -47,7 +47,7 @@ void add_lab_commands(CliTable& table) {
                                  {"--sharding", "KIND", "hash or whole (hash)"},
                                  {"--dir", "DIR", "where the nodes live (./cairn-demo)"},
                                  {"--ephemeral", "", "in a temporary directory, removed at the end"},
-                                 {"--tls", "", "with TLS, and an authority of its own"},
+                                 {"--tls", "", "with TLS, and its own CA"},
                                  {"--lab", "", "with switches for nodes and links: a page, and `cairnd lab`"},
                                  {"--sites", "NAME,...", "zones that the nodes take in turn (lab: east,west,north)"}},
                    .takes_settings = true,

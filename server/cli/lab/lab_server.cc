@@ -85,7 +85,7 @@ void add_node_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
   };
   add(NodeSwitch::kKill, "/v1/lab/nodes/{node}/kill", "killNode", "Ends a node without warning");
   add(NodeSwitch::kPause, "/v1/lab/nodes/{node}/pause", "pauseNode", "Freezes a node");
-  add(NodeSwitch::kResume, "/v1/lab/nodes/{node}/resume", "resumeNode", "Lets a paused node go on");
+  add(NodeSwitch::kResume, "/v1/lab/nodes/{node}/resume", "resumeNode", "Resumes a paused node");
   add(NodeSwitch::kStart, "/v1/lab/nodes/{node}/start", "startNode", "Starts a dead node again");
 }
 
@@ -120,7 +120,7 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
   add(Kind::kCut, "/v1/lab/cut", "cutLinks", "Cuts the links between two sides");
   add(Kind::kPart, "/v1/lab/part", "partSites", "Cuts the links between two sites");
   add(Kind::kDelay, "/v1/lab/delay", "delayLinks", "Delays links; without sides, those between sites");
-  add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Ends cuts and delays; without sides, all");
+  add(Kind::kHeal, "/v1/lab/heal", "healLinks", "Restores cut or delayed links; without sides, all of them");
 }
 
 RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCache& views, const LabServer::Say& say) {

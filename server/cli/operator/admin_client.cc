@@ -81,7 +81,7 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   if (answer.failure == Failure::kNoConnection)
     return error(ErrorCode::kUnavailable, "no answer. Another node may know more: name its admin address");
   if (answer.failure == Failure::kTls) {
-    const char* advice = answer.body.contains(kForeignAuthority) ? ". Name its authority with --cacert"
+    const char* advice = answer.body.contains(kForeignAuthority) ? ". Name its CA with --cacert"
                          : answer.body.contains(kSpeaksNoTls)    ? ". Its admin.tls may be off: write http://"
                                                                  : "";
     return error(ErrorCode::kUnsupported, answer.body + advice);

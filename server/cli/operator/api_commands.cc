@@ -32,14 +32,15 @@ Result<void> print_answer(const OperatorCall& call, const std::string& method, c
 }  // namespace
 
 void add_api_commands(CliTable& table) {
-  table.push_back(operator_command(
-      "probe", "write one row into every range, beside the users' keys", {kNodesOption}, [](const OperatorCall& call) {
-        return call.ask_nodes("POST", "/v1/probe", [](const json&) { return "every range took a write\n"; });
-      }));
+  table.push_back(operator_command("probe", "write one row into every range, separate from the users' keys",
+                                   {kNodesOption}, [](const OperatorCall& call) {
+                                     return call.ask_nodes("POST", "/v1/probe",
+                                                           [](const json&) { return "every range took a write\n"; });
+                                   }));
   table.push_back(operator_command("metrics", "print the metrics of a node", {},
                                    [](const OperatorCall& call) { return print_answer(call, "GET", "/metrics"); }));
   table.push_back(operator_command(
-      "api", "send any request to the admin API, without a question",
+      "api", "send any request to the admin API, without confirmation",
       {{"method", "METHOD", "of HTTP", true, false, {"GET", "POST", "PUT", "PATCH", "DELETE"}},
        {"path", "PATH", "with its query, such as /v1/version", true},
        {"--body", "JSON", "of the request"}},

@@ -86,17 +86,17 @@ void add_job_commands(CliTable& table) {
   const CliArgument job{"job", "JOB", "its id", true};
   const CliArgument node{"--node", "NODE", "of a snapshot: the node that lists it"};
   table.insert(table.end(),
-               {{.name = "job", .summary = "look at what is under way, wait for it, and take it back"},
+               {{.name = "job", .summary = "list, wait for and cancel jobs"},
                 operator_command("job list", "list the jobs of the cluster, and the snapshots of a node",
                                  {{"--all", "", "also the node's own jobs, and those that have ended"}, kNodesOption},
                                  [](const OperatorCall& call) {
                                    return call.ask_nodes("GET", call.with_query("/v1/jobs", {"--all"}), jobs_view);
                                  }),
-                operator_command("job show", "show all about one job", {job, node}, show_job),
+                operator_command("job show", "show the details of one job", {job, node}, show_job),
                 operator_command("job wait", "wait until a job has ended, or all have",
                                  {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
-                operator_command("job cancel", "take a job back, or learn why it is too late",
-                                 {job, node, kDryRunOption}, take_job_back)});
+                operator_command("job cancel", "cancel a job, or show why it is too late", {job, node, kDryRunOption},
+                                 take_job_back)});
 }
 
 }  // namespace cairn::server

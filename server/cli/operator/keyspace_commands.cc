@@ -27,40 +27,41 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
     return CliArgument{name, "KIND", help, false, false, std::move(choices)};
   };
   std::vector<KeyspaceOption> options{
-      {{"--replication-factor", "N", "copies of each range"}, "/replication_factor"},
+      {{"--replication-factor", "N", "replicas of each range"}, "/replication_factor"},
       {choice("--rebalancing", "how its ranges split and move", {"fixed", "dynamic", "proportional"}), "/rebalancing"},
-      {{"--ranges-min", "N", "the fewest ranges that dynamic leaves it"}, "/ranges_min"},
+      {{"--ranges-min", "N", "minimum number of ranges with dynamic rebalancing"}, "/ranges_min"},
       {{"--leader-zones", "ZONE,...|default", "where its leaders belong, in the order of preference"}, "/leader_zones"},
       {choice("--durability", "what a write waits for", {"always", "quorum", "all", "semi-sync", "own-disk", "memory"}),
        "/durability"},
-      {{"--durability-followers", "N", "that semi-sync waits for"}, "/durability_followers"},
+      {{"--durability-followers", "N", "followers that semi-sync waits for"}, "/durability_followers"},
       {{"--durability-limit-ms", "N|default", "longest wait for the durability"}, "/durability_limit_ms"},
       {{"--read-quorum", "N|default", "R of quorum and sites"}, "/read_quorum"},
       {{"--write-quorum", "N|default", "W of quorum and sites; the acceptors of multipaxos"}, "/write_quorum"},
       {choice("--compaction", "its strategy", {"stcs", "lcs", "twcs", "ics", "default"}), "/compaction/strategy"},
-      {{"--window", "TIME|default", "of twcs, such as 1h"}, "/compaction/window"},
+      {{"--window", "TIME|default", "time window of twcs, such as 1h"}, "/compaction/window"},
       {choice("--compression", "of its SSTables", {"none", "lz4", "zstd", "default"}), "/compression"},
-      {{"--retention", "TIME", "how long its data stays, such as 30d"}, "/retention"},
+      {{"--retention", "TIME", "how long its data is retained, such as 30d"}, "/retention"},
       {{"--max-bytes", "SIZE|default", "its size limit, such as 10GiB or 512mb"}, "/max_bytes"},
-      {choice("--eviction", "which keys go above the limit",
+      {choice("--eviction", "which keys are evicted above the limit",
               {kEvictionPolicyNames.begin(), kEvictionPolicyNames.end()}),
        "/eviction"},
-      {{"--prefix", "PREFIX", "keys that begin so belong to it; may be repeated", false, true}, "/prefixes"}};
+      {{"--prefix", "PREFIX", "keys with this prefix belong to it; may be repeated", false, true}, "/prefixes"}};
   if (!of_new) {
-    options.insert(options.end(),
-                   {{{"--feed", "KEY|off", "the stream that gets its changes, and is trimmed"}, "/feed/stream"},
-                    {{"--feed-events", "CLASSES|default", "of the feed, such as g$hx (A: all)"}, "/feed/events"},
-                    {{"--feed-prefix", "PREFIX", "the feed has only keys that begin so"}, "/feed/prefix"},
-                    {{"--feed-keep", "TIME|default", "how long entries stay in the stream (1d)"}, "/feed/keep"}});
+    options.insert(
+        options.end(),
+        {{{"--feed", "KEY|off", "the stream that gets its changes, and is trimmed"}, "/feed/stream"},
+         {{"--feed-events", "CLASSES|default", "event classes of the feed, such as g$hx (A: all)"}, "/feed/events"},
+         {{"--feed-prefix", "PREFIX", "the feed has only keys with this prefix"}, "/feed/prefix"},
+         {{"--feed-keep", "TIME|default", "how long entries stay in the stream (1d)"}, "/feed/keep"}});
     return options;
   }
   options.insert(
       options.begin(),
       {{choice("--consensus", "how it replicates", {"raft", "multipaxos", "zab", "quorum", "sites"}), "/consensus"},
-       {choice("--sharding", "how its keys spread", {"hash", "whole", "range", "compound"}), "/sharding"},
-       {{"--ranges", "N", "that it begins with, and keeps at least"}, "/ranges"},
+       {choice("--sharding", "how its keys are distributed", {"hash", "whole", "range", "compound"}), "/sharding"},
+       {{"--ranges", "N", "initial and minimum number of ranges"}, "/ranges"},
        {{"--number", "N", "for SELECT"}, "/number"},
-       {{"--sloppy-quorum", "", "other nodes stand in for silent ones"}, "/sloppy_quorum"},
+       {{"--sloppy-quorum", "", "other nodes stand in for unreachable ones"}, "/sloppy_quorum"},
        {{"--siblings", "", "keep concurrent values side by side"}, "/siblings"}});
   return options;
 }
@@ -129,7 +130,7 @@ std::string keyspaces_view(const json& keyspaces) {
                      {"CONSENSUS", "/consensus"},
                      {"SHARDING", "/sharding"},
                      {"RANGES", "/ranges"},
-                     {"COPIES", "/replication_factor"},
+                     {"REPLICAS", "/replication_factor"},
                      {"REBALANCING", "/rebalancing"},
                      {"DURABILITY", "/durability"},
                      {"COMPACTION", "/compaction/strategy"},
@@ -268,7 +269,7 @@ void add_keyspace_commands(CliTable& table) {
     if (!of_new) arguments.push_back(kYesOption);
     return arguments;
   };
-  CliCommand set = operator_command("keyspace set", "change what is not fixed of a keyspace, on all nodes and for good",
+  CliCommand set = operator_command("keyspace set", "change a keyspace's settings, persistently and on all nodes",
                                     choices(false), change_a_keyspace);
   set.fixed = {"--name"};
   for (const KeyspaceOption& option : keyspace_options(true)) {
@@ -276,10 +277,10 @@ void add_keyspace_commands(CliTable& table) {
       set.fixed.push_back(option.argument.name);
   }
   table.insert(table.end(),
-               {{.name = "keyspace", .summary = "look at keyspaces, and create, change and delete them"},
-                operator_command("keyspace list", "list the keyspaces and how they are kept", {},
+               {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
+                operator_command("keyspace list", "list the keyspaces and their settings", {},
                                  [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
-                operator_command("keyspace show", "show all about one keyspace", {name},
+                operator_command("keyspace show", "show the details of one keyspace", {name},
                                  [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
                 operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
                 set,
@@ -289,21 +290,21 @@ void add_keyspace_commands(CliTable& table) {
                                  {name,
                                   {"--start", "KEY", "the lowest one"},
                                   {"--end", "KEY", "only those below it"},
-                                  {"--limit", "N", "so many at most (100)"},
+                                  {"--limit", "N", "maximum number to show (100)"},
                                   {"--reverse", "", "the highest one first"},
                                   {"--values", "", "with the values of strings"}},
                                  list_ordered_keys),
                 operator_command("keyspace series", "list time series by their labels",
                                  {name,
                                   {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
-                                  {"--limit", "N", "so many at most (100)"}},
+                                  {"--limit", "N", "maximum number to show (100)"}},
                                  list_time_series),
-                operator_command("keyspace samples", "sum one time series up in a few lines",
+                operator_command("keyspace samples", "summarize one time series in a few lines",
                                  {name,
                                   {"series", "KEY", "of the series", true},
                                   {"--from", "N", "the earliest time, in ms since 1970"},
                                   {"--to", "N", "the latest time"},
-                                  {"--lines", "N", "so many at most (20)"}},
+                                  {"--lines", "N", "maximum number to show (20)"}},
                                  sum_up_time_series),
                 operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
                                  list_figures)});

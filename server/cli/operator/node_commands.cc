@@ -27,7 +27,7 @@ Result<void> list_nodes(const OperatorCall& call) {
                                             {"MEMBERSHIP", "/membership"},
                                             {"ZONE", "/zone"},
                                             {"VERSION", "/facts/version"},
-                                            {"COPIES", "/ranges_held", copies_cell},
+                                            {"REPLICAS", "/ranges_held", copies_cell},
                                             {"DATA", "/bytes_held", size_cell},
                                             {"FREE", "/facts/disk_free_bytes", size_cell},
                                             {"CLIENTS", "/client_addr"},
@@ -111,29 +111,29 @@ void add_node_commands(CliTable& table) {
   const CliArgument node{"node", "NODE", "its number or name", true};
   table.insert(
       table.end(),
-      {{.name = "node", .summary = "look at nodes, drain them and remove them"},
+      {{.name = "node", .summary = "inspect nodes, drain them and remove them"},
        operator_command("node list", "list the nodes with their names, zones, versions and addresses", {}, list_nodes),
-       operator_command("node show", "show all about one node", {node},
+       operator_command("node show", "show the details of one node", {node},
                         [](const OperatorCall& call) { return call.list(node_path(call), fields_view); }),
-       operator_command("node drain", "take the leaderships from a node until it is resumed",
+       operator_command("node drain", "move all leaders off a node until it is resumed",
                         {node, kDryRunOption, kNoWaitOption, kTimeoutOption}, drain_node),
-       operator_command("node resume", "end a drain, or take a decommission back", {node, kDryRunOption},
+       operator_command("node resume", "end a drain, or cancel a decommission", {node, kDryRunOption},
                         [](const OperatorCall& call) -> Result<void> {
                           CAIRN_TRY_VOID(call.order("POST", node_path(call, "/resume")));
                           return {};
                         }),
-       operator_command("node decommission", "move all copies away from a node, and remove it for good",
+       operator_command("node decommission", "move all replicas away from a node, and remove it permanently",
                         {node, kDryRunOption, kYesOption, kNoWaitOption, kTimeoutOption}, decommission_node),
        operator_command("node log-level", "show or change which log lines a node writes",
                         {{"level", "LEVEL", "the new one", false, false, {"debug", "info", "warn", "error"}},
-                         {"--for", "SECONDS", "go back to the present level after so long"},
+                         {"--for", "SECONDS", "revert to the current level after this time"},
                          kNodesOption},
                         node_log_level),
        operator_command("node profile", "show where the time of a node's event loops goes",
                         {{"--seconds", "SECONDS", "how long to watch (1); 0: since the start"}, kNodesOption},
                         node_profile),
-       operator_command("node slow-commands", "list the newest commands of a node's clients that took long",
-                        {{"--limit", "N", "so many at most"}, kNodesOption}, node_slow_commands)});
+       operator_command("node slow-commands", "list recent slow commands of a node's clients",
+                        {{"--limit", "N", "maximum number to show"}, kNodesOption}, node_slow_commands)});
 }
 
 }  // namespace cairn::server

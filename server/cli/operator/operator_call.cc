@@ -173,11 +173,11 @@ Result<void> OperatorCall::ask_nodes(const std::string& method, const std::strin
 std::vector<CliArgument> connection_options() {
   return {{"--address", "ADDRESS", "HOST:PORT or URL of any node's admin API"},
           {"--config", "FILE", "take address and token from this configuration (/etc/cairn/cairn.yaml)"},
-          {"--token-file", "FILE", "its first line is the token of the admin API"},
+          {"--token-file", "FILE", "file whose first line is the token of the admin API"},
           {"--user", "USER", "log in as this user; the password is in CAIRN_PASSWORD or --password-file"},
-          {"--password-file", "FILE", "its first line is the password of --user"},
-          {"--cacert", "FILE", "use HTTPS, and trust these authorities (those of the configuration and the machine)"},
-          {"--cert", "FILE", "show this certificate to the node"},
+          {"--password-file", "FILE", "file whose first line is the password of --user"},
+          {"--cacert", "FILE", "use HTTPS, and trust these CAs (the configured and system CAs)"},
+          {"--cert", "FILE", "present this certificate to the node"},
           {"--key", "FILE", "the private key of --cert (that file, with the ending .key)"},
           {"--json", "", "print JSON, for programs"}};
 }

@@ -42,9 +42,10 @@ struct OperatorCall {
 
 inline const CliArgument kDryRunOption{"--dry-run", "", "say what would happen, and change nothing"};
 inline const CliArgument kYesOption{"--yes", "", "do not ask"};
-inline const CliArgument kNoWaitOption{"--no-wait", "", "do not wait for the end"};
-inline const CliArgument kTimeoutOption{"--timeout", "SECONDS", "stop waiting after so long; the work goes on"};
-inline const CliArgument kNodesOption{"--node", "NODE|all", "go to that node, or to all; default: the asked one"};
+inline const CliArgument kNoWaitOption{"--no-wait", "", "do not wait for completion"};
+inline const CliArgument kTimeoutOption{"--timeout", "SECONDS", "stop waiting after this time; the work continues"};
+inline const CliArgument kNodesOption{"--node", "NODE|all",
+                                      "send to this node, or to all; default: the node contacted"};
 std::vector<CliArgument> connection_options();  // --address, --config, those of the login and of TLS, --json
 
 // operator_command() adds connection_options() to the arguments. The command exits with 2 if the command line or the

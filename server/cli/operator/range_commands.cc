@@ -137,31 +137,32 @@ void add_range_commands(CliTable& table) {
   };
   table.insert(
       table.end(),
-      {{.name = "range", .summary = "look at ranges, and split, merge and move them"},
+      {{.name = "range", .summary = "inspect ranges, and split, merge and move them"},
        operator_command(
-           "range list", "list the ranges with their leaders and copies",
+           "range list", "list the ranges with their leaders and replicas",
            {{"--key", "KEY", "only the one that holds this key"},
             {"--keyspace", "NAME", "only those of this keyspace"},
-            {"--node", "NODE", "only those with a copy there"},
+            {"--node", "NODE", "only those with a replica there"},
             {"--leader", "NODE", "only those that it leads"},
             {"--state", "STATE", "only such ones", false, false, {"healthy", "degraded", "leaderless", "damaged"}}},
            list_ranges),
-       operator_command("range show", "show all about one range", {range},
+       operator_command("range show", "show the details of one range", {range},
                         [](const OperatorCall& call) { return call.list(range_path(call), range_view); }),
        operator_command(
-           "range events", "show where the replicas of a range stand, and what their protocol did lately", {range},
+           "range events", "show the state of a range's replicas and their recent protocol events", {range},
            [](const OperatorCall& call) { return call.list(range_path(call, "/events?replicas=all"), events_view); }),
-       operator_command("range split", "make two ranges of one, by default in its middle",
+       operator_command("range split", "split a range in two, by default in its middle",
                         order({{"--slot", "N", "first slot of the new range"},
                                {"--key", "KEY", "first key of the new range, in an ordered keyspace"}}),
                         split_range),
-       operator_command("range merge", "make one range of this one and its right neighbour", order({}), merge_range),
-       operator_command("range move", "move one copy of a range to another node",
-                        order({{"--from", "NODE", "loses its copy", true}, {"--to", "NODE", "gets it", true}}),
+       operator_command("range merge", "merge this range with its right neighbour", order({}), merge_range),
+       operator_command("range move", "move one replica of a range to another node",
+                        order({{"--from", "NODE", "loses its replica", true}, {"--to", "NODE", "gets it", true}}),
                         move_range),
-       operator_command("range transfer", "let another node lead a range",
+       operator_command("range transfer", "transfer a range's leadership to another node",
                         order({{"--to", "NODE", "the new leader", true}}), transfer_range),
-       operator_command("range decisions", "list what was decided about ranges lately, and why", {}, list_decisions)});
+       operator_command("range decisions", "list recent decisions about ranges, with their reasons", {},
+                        list_decisions)});
 }
 
 }  // namespace cairn::server

@@ -67,14 +67,15 @@ Result<void> recover_cluster(const OperatorCall& call) {
   if (dry_run || !call.input.has("--json")) call.show(plan, recovery_view);
   if (dry_run) return {};
   const std::string lost = lost_nodes_text(plan);
-  CAIRN_TRY_VOID(call.confirm(fmt::format("the nodes {} are given up for good, and acknowledged writes may be lost{}{}",
-                                          call.input.text("--lost"), lost.empty() ? "" : "; ", lost)));
+  CAIRN_TRY_VOID(
+      call.confirm(fmt::format("the nodes {} are abandoned permanently, and acknowledged writes may be lost{}{}",
+                               call.input.text("--lost"), lost.empty() ? "" : "; ", lost)));
   for (const ClusterMember& survivor : survivors) {
     if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
       return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",
                                                   survivor.id, told.error().message)};
     }
-    call.tell(fmt::format("node {} has given them up", survivor.id));
+    call.tell(fmt::format("node {} has abandoned them", survivor.id));
   }
   plan["dry_run"] = false;
   if (call.input.has("--json")) call.show(plan, {});
@@ -83,7 +84,8 @@ Result<void> recover_cluster(const OperatorCall& call) {
     CAIRN_TRY_VOID(wait_for_jobs(call, *survivor.client, "the recovery",
                                  [](const json& job) { return job.at("kind") == "recovery"; }));
   }
-  call.tell("the cluster goes on. Add nodes with empty directories, so that the ranges get their copies back");
+  call.tell(
+      "the cluster is available again. Add nodes with empty directories, so that the ranges get their replicas back");
   return {};
 }
 
@@ -91,7 +93,7 @@ Result<void> recover_cluster(const OperatorCall& call) {
 
 void add_recover_command(CliTable& table) {
   table.push_back(
-      operator_command("recover", "go on without a majority that is lost for good; may lose writes",
+      operator_command("recover", "recover from the permanent loss of a majority; may lose writes",
                        {{"--lost", "NODES", "numbers or names of the nodes that never come back, as in 2,3", true},
                         {"--only-here", "", "tell only the asked node; every survivor then needs the command"},
                         kDryRunOption,

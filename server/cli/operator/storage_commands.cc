@@ -61,7 +61,7 @@ Result<void> flush_replicas(const OperatorCall& call) {
   const auto flush = [&](const AdminClient& node) -> Result<json> {
     CAIRN_TRY(json answer, node.call("POST", of_replicas(call, "/v1/storage/flush")));
     if (answer.at("ranges_damaged") == 0) return answer;
-    return Error{ErrorCode::kCorruption, "damaged replicas were not flushed. `cairnd storage levels` names them"};
+    return Error{ErrorCode::kCorruption, "corrupt replicas were not flushed. `cairnd storage levels` names them"};
   };
   return call.on_nodes(flush, [](const json& answer) {
     return fmt::format("{} of {} {}\n", size_cell(answer.at("memtable_bytes")),
@@ -131,8 +131,7 @@ Result<void> scrub_replicas(const OperatorCall& call) {
     return state;
   };
   CAIRN_TRY_VOID(call.on_nodes(scrub, scrub_view));
-  return whole ? Result<void>()
-               : Error{ErrorCode::kCorruption, "the scrub has found damage, or did not come to its end"};
+  return whole ? Result<void>() : Error{ErrorCode::kCorruption, "the scrub found corruption, or did not finish"};
 }
 
 }  // namespace
@@ -149,20 +148,20 @@ void add_storage_commands(CliTable& table) {
   };
   table.insert(
       table.end(),
-      {{.name = "storage", .summary = "look at the files of a node, and flush and compact them"},
+      {{.name = "storage", .summary = "inspect the files of a node, and flush and compact them"},
        operator_command("storage levels", "list the sorted runs and the health of a node's replicas", replicas(),
                         list_levels),
-       operator_command("storage amplification", "show what the sorted runs have cost in writes, reads and space",
+       operator_command("storage amplification", "show the write, read and space amplification of the sorted runs",
                         replicas(), list_amplification),
-       operator_command("storage flush", "write the memtables of a node out", replicas(), flush_replicas),
-       operator_command("storage compact", "merge all that each replica of a node holds", replicas({kDryRunOption}),
+       operator_command("storage flush", "flush a node's memtables to disk", replicas(), flush_replicas),
+       operator_command("storage compact", "fully compact each replica on a node", replicas({kDryRunOption}),
                         compact_replicas),
        {.name = "scrub", .summary = "check the files of a node while it serves"},
-       operator_command("scrub start", "read and check every SSTable; exit code 1 if one is damaged",
+       operator_command("scrub start", "read and check every SSTable; exit code 1 if one is corrupt",
                         replicas({kNoWaitOption, kTimeoutOption}), scrub_replicas),
-       operator_command("scrub show", "show how far the newest scrub is, and what it has found", {kNodesOption},
+       operator_command("scrub show", "show the progress and findings of the latest scrub", {kNodesOption},
                         scrub("GET")),
-       operator_command("scrub cancel", "end the scrub that is under way", {kNodesOption}, scrub("DELETE"))});
+       operator_command("scrub cancel", "cancel the running scrub", {kNodesOption}, scrub("DELETE"))});
 }
 
 }  // namespace cairn::server

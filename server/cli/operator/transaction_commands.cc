@@ -43,7 +43,7 @@ std::string transactions_view(const json& answer) {
   rows.push_back({{"node", "all"}, {"figures", answer.at("together")}});
   std::string text = transaction_rows_view(rows);
   for (const json& node : answer.at("missing"))
-    text += fmt::format("node {} is not counted: it has not told its figures\n", node.get<uint64_t>());
+    text += fmt::format("node {} is not counted: it has not reported its statistics\n", node.get<uint64_t>());
   return text + "\n" + hot_locks_view(answer.at("together").at("hot_locks"));
 }
 

@@ -119,14 +119,14 @@ OperatorRun listing(std::string path, JsonView view) {
 
 void add_user_commands(CliTable& table) {
   const CliArgument user{"name", "USER", "name of the user", true}, token{"name", "TOKEN", "name of the token", true};
-  const CliArgument owner{"--for", "USER", "whose token it is; default: who has logged in"};
+  const CliArgument owner{"--for", "USER", "owner of the token; default: the current user"};
   table.insert(
       table.end(),
       {{.name = "user", .summary = "users and their roles"},
        operator_command("user list", "show the users", {}, listing("/v1/users", users_view)),
        operator_command("user show", "show one user", {user},
                         [](const OperatorCall& call) { return call.list(user_path(call), fields_view); }),
-       operator_command("user set", "create a user, or change what is named",
+       operator_command("user set", "create a user, or change the given settings",
                         {user,
                          {"--role", "ROLE", "in the admin API", false, false, {"none", "viewer", "operator", "admin"}},
                          {"--rules", "RULES", "as for ACL SETUSER, in one word; they replace its rights"},
@@ -144,11 +144,12 @@ void add_user_commands(CliTable& table) {
                                             {"NAME", "/name"},
                                             {"EXPIRES", "/expires_ms",
                                              [](const json& ms) { return ms.is_null() ? "never" : time_cell(ms); }}}))),
-       operator_command("token create", "make a token, and print it once",
-                        {token, owner, {"--lifetime", "SECONDS", "until it expires; default: never"}}, create_token),
+       operator_command("token create", "create a token, and print it once",
+                        {token, owner, {"--lifetime", "SECONDS", "time until it expires; default: never"}},
+                        create_token),
        operator_command("token revoke", "end a token", {token, owner}, revoke_token),
-       {.name = "acl", .summary = "Redis' files of users, and what was denied"},
-       operator_command("acl import", "take the users of an ACL file or a redis.conf, all or none",
+       {.name = "acl", .summary = "import Redis ACL files, and show denials"},
+       operator_command("acl import", "import the users of an ACL file or a redis.conf, all or none",
                         {{"file", "FILE", "- is standard input", true}, kDryRunOption}, import_users),
        operator_command("acl log", "show the latest denials and failed logins of all nodes", {},
                         listing("/v1/acl/log", denials_view))});

@@ -100,7 +100,7 @@ Result<void> wait_for_work(const OperatorCall& call, const std::string& what, co
     }
     const auto waited = std::chrono::duration_cast<std::chrono::seconds>(steady_clock::now() - began);
     if (limited && static_cast<uint64_t>(waited.count()) >= limit)
-      return Error{ErrorCode::kUnavailable, fmt::format("{}: not done after {} s; it goes on", what, limit)};
+      return Error{ErrorCode::kUnavailable, fmt::format("{}: not done after {} s; it continues", what, limit)};
     ::poll(nullptr, 0, pause_ms);
   }
 }

@@ -112,8 +112,8 @@ class Adviser {
         "node_unreachable",
         fmt::format("since its start this node has found no majority; no answer comes from {}", fmt::join(names, ", ")),
         fmt::format(
-            "Start them again; if they have new addresses, start them with --join {}. That loses nothing. Only if "
-            "they are lost for good: `cairnd recover --lost {}` shows what a recovery would lose, and asks.",
+            "Start them again; if they have new addresses, start them with --join {}. That loses nothing. Only if they "
+            "are lost permanently: `cairnd recover --lost {}` shows what a recovery would lose, and asks.",
             facts_.own_address, fmt::join(lost, ",")));
   }
 
@@ -136,11 +136,11 @@ class Adviser {
         tell_recovery();
       } else if (job.state == Job::State::kBlocked && blocked++ < kBlockedJobsTold) {
         warn("job_blocked", fmt::format("job {} is blocked: {}", job.id, job.blocked_by.front()),
-             fmt::format("{} `cairnd job show {}` has all reasons, and `cairnd job cancel` takes a job back.",
+             fmt::format("{} `cairnd job show {}` lists all reasons, and `cairnd job cancel` cancels a job.",
                          job.kind == Job::Kind::kDecommission
-                             ? "Start or add a node, or keep fewer copies (`cairnd keyspace set`)."
-                         : job.kind == Job::Kind::kIndex ? "Mend one key, drop the index and make it again."
-                                                         : "It goes on by itself when that is mended.",
+                             ? "Start or add a node, or keep fewer replicas (`cairnd keyspace set`)."
+                         : job.kind == Job::Kind::kIndex ? "Fix one key, then drop and recreate the index."
+                                                         : "It continues automatically once that is fixed.",
                          job.id));
       }
     }
@@ -150,7 +150,7 @@ class Adviser {
     std::vector<uint64_t> lost;
     for (const NodeId id : facts_.given_up) lost.push_back(id.value);
     warn("recovery_unfinished",
-         fmt::format("a recovery is half done: node{} {} {} given up here, and the cluster does not go on yet",
+         fmt::format("a recovery is half done: node{} {} {} abandoned here, and the cluster has not resumed yet",
                      lost.size() == 1 ? "" : "s", fmt::join(lost, ", "), lost.size() == 1 ? "is" : "are"),
          fmt::format("Keep the lost nodes off, and start all others. `cairnd recover --lost {}` tells every survivor.",
                      fmt::join(lost, ",")));
@@ -206,7 +206,7 @@ class Adviser {
 
   static std::string move_hint(std::string_view kind) {
     return fmt::format(
-        "`cairnd range move` takes a copy to another {}. The planner does so by itself, but leaves a range for "
+        "`cairnd range move` moves a replica to another {}. The planner does so automatically, but leaves a range for "
         "cluster.settle_time where an operator has put it.",
         kind);
   }
@@ -220,8 +220,9 @@ class Adviser {
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (!node.stale_users) continue;
       warn("users_stale",
-           fmt::format("node {} gets no answer from group 0, and goes on with its last users", node.id.value),
-           "Bring back its link, or a majority of group 0. Until then a change of users does not reach it.");
+           fmt::format("node {} gets no answer from the system range, and keeps using its last known users",
+                       node.id.value),
+           "Restore its link, or a majority of the system range. Until then a change of users does not reach it.");
     }
   }
 
@@ -330,7 +331,7 @@ class Adviser {
     }
     warn("memory_low",
          fmt::format("the indexes of the SSTables on node {} take {}, which is more than half of its memory.budget; it "
-                     "goes on serving, with less cache, and may exceed the budget",
+                     "keeps serving, with less cache, and may exceed the budget",
                      node.id.value, mebibytes_text(least_bytes)),
          fmt::format(
              "Raise its memory.budget to {} at least, add a node, or delete keys. If the data were written "

@@ -240,7 +240,7 @@ class Summary {
       if (!reachable(node.id)) lost.push_back(node.id.value);
     }
     return fmt::format(
-        "That loses nothing. Only if they are lost for good, and not just cut off from this node: `cairnd recover "
+        "That loses nothing. Only if they are lost permanently, and not just cut off from this node: `cairnd recover "
         "--lost {}` shows what a recovery would lose, and asks.",
         fmt::join(lost, ","));
   }
@@ -248,20 +248,20 @@ class Summary {
   std::string silence_hint(const std::vector<const ViewedNode*>& silent) const {
     std::vector<std::string_view> addresses;
     for (size_t i = 0; i < silent.size() && i < kNamesMax; ++i) addresses.emplace_back(silent[i]->peer_address);
-    std::string hint = fmt::format("Start {} again, or look at the network and at peer.advertise: this node calls {}.",
+    std::string hint = fmt::format("Start {} again, or check the network and peer.advertise: this node calls {}.",
                                    silent.size() == 1 ? "it" : "them", fmt::join(addresses, ", "));
     if (const ViewedNode* witness = silent.size() == 1 ? witness_of(silent.front()->id) : nullptr) {
-      return fmt::format("It runs: {} hears it, and passes commands on. Look at the network between this node and {}.",
+      return fmt::format("It runs: {} hears it, and passes commands on. Check the network between this node and {}.",
                          name_of(*witness), addresses.front());
     }
     if (std::ranges::all_of(silent, [](const ViewedNode* node) { return runs(*node); })) {
-      return fmt::format("Heartbeats still come from there. Look at the firewalls and the MTU on the way to {}.",
+      return fmt::format("Heartbeats still come from there. Check the firewalls and the MTU on the way to {}.",
                          fmt::join(addresses, ", "));
     }
     const auto staying = std::ranges::find(silent, false, &ViewedNode::leaves);
     if (stranded_ > 0 || staying == silent.end()) return hint;
     const size_t left = nodes_that([&](const ViewedNode& node) { return !node.leaves && reachable(node.id); }).size();
-    return hint + fmt::format(" If node {} is lost for good, {}run `cairnd node decommission {}`.",
+    return hint + fmt::format(" If node {} is lost permanently, {}run `cairnd node decommission {}`.",
                               (*staying)->id.value, left < most_copies_ ? "add a node, and then " : "",
                               (*staying)->id.value);
   }
@@ -273,7 +273,7 @@ class Summary {
     std::string hint;
     std::vector<const ViewedNode*> stopped = silent;
     const bool some_run = std::erase_if(stopped, [](const ViewedNode* node) { return runs(*node); }) > 0;
-    if (!stopped.empty()) hint = "Start " + names_of(stopped) + " again, or look at the network.";
+    if (!stopped.empty()) hint = "Start " + names_of(stopped) + " again, or check the network.";
     if (some_run) {
       hint +=
           (hint.empty() ? "" : " ") + std::string("Some nodes run, but are not reached; the other messages say why.");
@@ -293,11 +293,11 @@ class Summary {
            hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
     }
     if (out_.refusing > 0) {
-      if (!full.empty()) hint += (hint.empty() ? "" : " ") + ("Make room on the disk of " + names_of(full) + ".");
-      tell(
-          "writes_refused",
-          fmt::format("{} too few copies that can take a write: their keys can only be read", of_ranges(out_.refusing)),
-          hint.empty() ? "`cairnd range list` shows their copies." : hint, true);
+      if (!full.empty()) hint += (hint.empty() ? "" : " ") + ("Free up space on the disk of " + names_of(full) + ".");
+      tell("writes_refused",
+           fmt::format("{} too few replicas that can take a write: their keys can only be read",
+                       of_ranges(out_.refusing)),
+           hint.empty() ? "`cairnd range list` shows their replicas." : hint, true);
     }
   }
 
@@ -311,33 +311,34 @@ class Summary {
       std::erase_if(silent, [](const ViewedNode* node) { return node->given_up; });
       blame(std::move(blamed), "node_unreachable", std::move(text),
             silent.empty()
-                ? "A node that was given up or replaced stays off. It leaves when other nodes have its copies."
+                ? "A node that was abandoned or replaced stays off. It leaves when other nodes have its replicas."
                 : silence_hint(silent));
     }
     for (const ViewedNode& node : view_.nodes) {
       if (!reports(node) || !reachable(node.id)) continue;
       if (!node.report->has_room) {
         blame({node.id}, "disk_full", name_of(node) + " has no disk space left: it takes no writes",
-              "Delete keys, or make room on the file system of its data_dir; it takes its part again by itself.");
+              "Delete keys, or free space on the file system of its data_dir; the node resumes automatically.");
       }
       if (const auto halted = halted_.find(node.id); halted != halted_.end()) {
         blame({node.id}, "replica_halted",
               fmt::format("{} is elected for {}, but has taken no commands there for seconds", name_of(node),
                           ranges_text(halted->second)),
-              "A split or a merge may not come to its end. `cairnd job list` and the log of that node say why.");
+              "A split or a merge may be stuck. `cairnd job list` and the log of that node say why.");
       }
       for (const auto& part : node.report->unwell) {
         if (part.state == CopyState::kHalted) continue;
         const bool damaged = part.state == CopyState::kDamaged;
         blame({node.id}, damaged ? "replica_damaged" : "replica_read_only",
-              fmt::format("the copies of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
-                          damaged ? "are damaged" : "cannot be written to its disk"),
-              damaged ? fmt::format("`cairnd storage levels --node {}` names them and the damage. Their leaders make "
-                                    "them whole by themselves, if other nodes have copies; the log of that node says "
-                                    "where there is none.",
-                                    node.id.value)
-                      : fmt::format("`cairnd storage levels --node {}` says why. It is tried again by itself.",
-                                    node.id.value));
+              fmt::format("the replicas of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
+                          damaged ? "are corrupt" : "cannot be written to its disk"),
+              damaged
+                  ? fmt::format(
+                        "`cairnd storage levels --node {}` names them and the corruption. Their leaders repair them "
+                        "automatically if other nodes have replicas; the log of that node says where there is none.",
+                        node.id.value)
+                  : fmt::format("`cairnd storage levels --node {}` says why. It is retried automatically.",
+                                node.id.value));
       }
     }
     tell_slow_nodes();
@@ -345,8 +346,9 @@ class Summary {
     tell_lags();
     if (never_made_ > 0) {
       tell("copies_missing",
-           fmt::format("{} fewer copies than the {} that are wanted", of_ranges(never_made_), most_wanted_),
-           "Until they are made, the loss of one node can stop these ranges, and the loss of its disk their data.");
+           fmt::format("{} fewer replicas than the {} configured", of_ranges(never_made_), most_wanted_),
+           "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
+           "their data.");
     }
   }
 
@@ -358,7 +360,7 @@ class Summary {
     blame(ids_of(lagging), "compactions_lag",
           fmt::format("compactions do not keep up on {}: the ranges that are led there take writes more slowly",
                       names_of(lagging)),
-          fmt::format("It passes when writes ebb. If it lasts, a faster disk, more processors or a larger "
+          fmt::format("This ends when the write load drops. If it persists, a faster disk, more CPUs or a larger "
                       "memory.budget help. `cairnd storage levels --node {}` shows the runs.",
                       lagging.front()->id.value));
   }
@@ -375,11 +377,12 @@ class Summary {
         blame({node.id}, "disk_slow",
               fmt::format("the disk of {} {}", name_of(node),
                           pace == DiskPace::kHung ? "hangs" : "is much slower than the others"),
-              "Look at that disk and at what else uses it. Other nodes lead its ranges until it is well again.");
+              "Check that disk and what else uses it. Other nodes lead its ranges until it is healthy again.");
       } else if (node.stands_still) {
-        blame({node.id}, "node_stands_still",
-              name_of(node) + " runs, but its disk or its range loop has stood still for seconds",
-              "Look at its disk, and restart it if that is well. Other nodes lead its ranges meanwhile.");
+        blame(
+            {node.id}, "node_stands_still",
+            name_of(node) + " runs, but its disk or its range loop has been stalled for seconds",
+            "Check the node's disk. If the disk is healthy, restart the node. Other nodes lead its ranges meanwhile.");
       }
     }
   }
@@ -398,7 +401,7 @@ class Summary {
       const ViewedNode* node = find(id);
       if (node == nullptr || !reachable(id)) continue;
       blame({id}, "replica_lags",
-            fmt::format("copies on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
+            fmt::format("replicas on {} have lagged for {} s, by up to {} entries", name_of(*node), lag.ms / 1000,
                         lag.entries),
             fmt::format("Its disk or network is too slow, or it receives snapshots: `cairnd job list --node {}`.",
                         id.value));
@@ -412,7 +415,7 @@ class Summary {
     const ViewedNode* node = find(worst->first);
     if (node == nullptr) return;
     tell("next_failure", fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
-         "Do not stop it before the rest is mended.");
+         "Do not stop it until the other problems are fixed.");
   }
 
   // Against the clock in the middle, so that one wrong clock is told as one by every node.
@@ -431,7 +434,8 @@ class Summary {
             fmt::format("the clock of {} is {:.1f} s {} {}", name_of(*node), std::abs(ms - middle) / 1000.0,
                         ms > middle ? "ahead of" : "behind",
                         clocks.size() == 2 ? "that of the other node" : "the others"),
-            "Keep the clocks of all nodes in step (NTP). A node does not follow a clock that most others contradict.");
+            "Keep the clocks of all nodes synchronized (NTP). A node does not follow a clock that most others "
+            "contradict.");
     }
   }
 
@@ -448,15 +452,14 @@ class Summary {
                         feed.keyspace, feed.trouble.empty() ? "lags" : "cannot write to its stream", feed.lag_ms / 1000,
                         human_bytes(feed.bytes), feed.trouble.empty() ? "" : "; the error is ", feed.trouble),
             feed.trouble.starts_with("WRONGTYPE")
-                ? "The key of the stream holds something else. Delete or rename it, and the feed goes on by itself."
-                : "Writes go on, and a queue above 64 MiB is dropped for a gap. Mend the range of the stream, or "
+                ? "The key of the stream holds something else. Delete or rename it, and the feed resumes automatically."
+                : "Writes continue, and a queue above 64 MiB is dropped for a gap. Repair the range of the stream, or "
                   "narrow the feed with --feed-events and --feed-prefix.");
       }
       if (feed.has_dropped) {
-        tell(
-            "feed_gap",
-            fmt::format("the feed of keyspace {} has dropped changes, because a queue was full", feed.keyspace),
-            "Its readers meet the entry `gap`, and have to scan the keyspace again. This message stays for 5 minutes.");
+        tell("feed_gap",
+             fmt::format("the feed of keyspace {} has dropped changes, because a queue was full", feed.keyspace),
+             "Its readers see the entry `gap`, and have to scan the keyspace again. This message stays for 5 minutes.");
       }
     }
   }

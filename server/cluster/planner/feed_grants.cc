@@ -77,7 +77,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
   const std::string place = fmt::format("the stream {} would lie in keyspace {}", sharding::quoted(feed.stream),
                                         keyspace_name(directory, feed.keyspace));
   if (feed.keyspace == source) return place + " itself; create another keyspace with a prefix of the stream";
-  if (consensus::is_convergent(feed.keyspace)) return place + ", which is convergent";
+  if (consensus::is_convergent(feed.keyspace)) return place + ", which is eventually consistent";
   if (loses_keys(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
   if (Feed::decode(directory.feed(feed.keyspace)).is_on()) return place + ", which has a feed";
   const auto is_taken = [&](KeyspaceId other, std::string_view key) { return other != source && key == feed.stream; };

@@ -90,7 +90,7 @@ class Grant {
       return refusal("no leader of range {} is known{}", id.value, kJustNow);
     const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };
     if (whole && (!led->healthy || !std::ranges::all_of(row->members, reached))) {
-      return refusal("a copy of range {} is silent or behind{}", id.value, kJustNow);
+      return refusal("a replica of range {} is silent or behind{}", id.value, kJustNow);
     }
     return *row;
   }
@@ -153,9 +153,9 @@ class Grant {
     CAIRN_TRY_VOID(check_destination(request_.node));
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     if (std::erase(nodes, request_.from) == 0)
-      return refusal("node {} has no copy of range {}", request_.from.value, row.id.value);
+      return refusal("node {} has no replica of range {}", request_.from.value, row.id.value);
     if (row.replica_on(request_.node).value != 0)
-      return refusal("node {} has a copy of range {} already", request_.node.value, row.id.value);
+      return refusal("node {} has a replica of range {} already", request_.node.value, row.id.value);
     nodes.push_back(request_.node);
     edits_.move(row, nodes, {});
     warn_of_majority(nodes, "zone", &NodeRecord::zone);
@@ -172,7 +172,7 @@ class Grant {
     if (name.empty() || copies < 2 || 2 * copies < nodes.size() || std::ranges::all_of(directory_.nodes(), is_there))
       return;
     edits_.change.events.front() +=
-        fmt::format("; {0} {1} then has {2} of its {3} copies, and the range has no majority without that {0}", kind,
+        fmt::format("; {0} {1} then has {2} of its {3} replicas, and the range has no majority without that {0}", kind,
                     name, copies, nodes.size());
   }
 
@@ -212,12 +212,12 @@ class Grant {
                        member.first.value, member.first.value);
       }
       if (node == directory_.nodes().end() || node->second.leaves() || !facts_.reaches(member.first))
-        return refusal("node {} does not answer, so it cannot keep its copy", member.first.value);
+        return refusal("node {} does not answer, so it cannot keep its replica", member.first.value);
     }
     const size_t wanted = directory_.replication_factor(row.keyspace_id);
     if (row.order.members.size() == row.members.size() || row.members.size() == wanted) return {};
     return refusal(
-        "range {} has {} copies, and its keyspace wants {}; change that first: `cairnd keyspace set {} "
+        "range {} has {} replicas, and its keyspace wants {}; change that first: `cairnd keyspace set {} "
         "--replication-factor {}`",
         row.id.value, row.members.size(), wanted, row.keyspace, row.members.size());
   }
@@ -226,7 +226,7 @@ class Grant {
     CAIRN_TRY(const auto row, free_range(request_.range, false));
     CAIRN_TRY_VOID(check_destination(request_.node));
     if (row.replica_on(request_.node).value == 0)
-      return refusal("node {} has no copy of range {}", request_.node.value, row.id.value);
+      return refusal("node {} has no replica of range {}", request_.node.value, row.id.value);
     CAIRN_TRY_VOID(check_leader_zones(row));
     edits_.prefer(row, request_.node, {});
     return {};
@@ -263,14 +263,14 @@ class Grant {
       }
     }
     become(node, Membership::kDrained,
-           fmt::format("node {} hands over {} leaderships and keeps its copies", node.id.value, owned));
+           fmt::format("node {} hands over {} leaderships and keeps its replicas", node.id.value, owned));
     return {};
   }
 
   Result<void> resume() {
     CAIRN_TRY(const NodeRecord node, member(request_.node));
-    if (node.membership == Membership::kLost) return refusal("node {} is lost for good", node.id.value);
-    become(node, Membership::kUp, fmt::format("node {} takes its share of copies and leaderships", node.id.value));
+    if (node.membership == Membership::kLost) return refusal("node {} is lost permanently", node.id.value);
+    become(node, Membership::kUp, fmt::format("node {} takes its share of replicas and leaderships", node.id.value));
     return {};
   }
 
@@ -298,8 +298,8 @@ class Grant {
       if (moves && !node.leaves() && staying < copies) {
         if (staying == 0) break;
         return refusal(
-            "range {} has {} copies, and only {} nodes would be left; add a node first, or keep fewer copies: `cairnd "
-            "keyspace set {} --replication-factor {}`",
+            "range {} has {} replicas, and only {} nodes would be left; add a node first, or keep fewer replicas: "
+            "`cairnd keyspace set {} --replication-factor {}`",
             id.value, copies, staying, row.keyspace, staying);
       }
       if (!holds) continue;
@@ -308,26 +308,27 @@ class Grant {
       if (node.leaves()) continue;
       if (!has_quorums(row, facts_)) {
         return refusal(
-            "most copies of range {} do not answer, so it cannot move. Start their nodes; if they are lost for good, "
-            "`cairnd recover` goes on without them",
+            "most replicas of range {} do not answer, so it cannot move. Start their nodes; if they are lost "
+            "permanently, `cairnd recover` continues without them",
             id.value);
       }
       if (!facts_.reaches(node.id)) continue;  // Its zone and its machine protect no copy any more.
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
-            "node {} is the last one of zone {}, and only {} zones would be left for {} copies; add a node first",
+            "node {} is the last one of zone {}, and only {} zones would be left for {} replicas; add a node first",
             node.id.value, node.zone, zones.size(), copies);
       }
       if (!node.machine.empty() && !machines.contains(node.machine) && machines_left + 1 == copies) {
         return refusal(
-            "node {} is the last one of machine {}, and only {} machines would be left for {} copies; add a node first",
+            "node {} is the last one of machine {}, and only {} machines would be left for {} replicas; add a node "
+            "first",
             node.id.value, node.machine, machines_left, copies);
       }
     }
     if (staying == 0) return refusal("node {} is the last one", node.id.value);
     node.leaves_with = held;
     become(node, std::max(node.membership, Membership::kLeaving),
-           fmt::format("node {} gives away {} copies with {} bytes, and then leaves the cluster for good",
+           fmt::format("node {} hands over {} replicas with {} bytes, and then leaves the cluster permanently",
                        node.id.value, held, bytes));
     return {};
   }
@@ -358,7 +359,7 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
   for (const auto& [id, row] : facts.directory->ranges()) {
     if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
     if (!has_quorums(row, facts)) {
-      found.push_back(fmt::format("most copies of range {} do not answer", id.value));
+      found.push_back(fmt::format("most replicas of range {} do not answer", id.value));
       continue;
     }
     std::string reasons;
@@ -370,15 +371,15 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
       reasons += (reasons.empty() ? "" : ", ") + why;
     }
     if (!placed)
-      found.push_back(
-          fmt::format("range {} has nowhere to go: {}", id.value, reasons.empty() ? "all nodes have a copy" : reasons));
+      found.push_back(fmt::format("range {} has nowhere to go: {}", id.value,
+                                  reasons.empty() ? "all nodes have a replica" : reasons));
   }
   return found;
 }
 
 std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   std::vector<std::string> found;
-  if (!has_quorums(row, facts)) found.push_back(fmt::format("most copies of range {} do not answer", row.id.value));
+  if (!has_quorums(row, facts)) found.push_back(fmt::format("most replicas of range {} do not answer", row.id.value));
   for (const auto& member : row.joining) {
     if (std::ranges::count(row.order.members, member) == 0) continue;
     if (!facts.reaches(member.first)) {

@@ -47,7 +47,7 @@ Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Dir
 Job job_of_recovery(const PlannerFacts& facts) {
   Job job{.id = "recovery",
           .kind = Job::Kind::kRecovery,
-          .text = "this node has given others up; the cluster goes on when every survivor has"};
+          .text = "this node has abandoned others; the cluster continues when every survivor has done so"};
   for (const auto& [id, record] : facts.directory->nodes()) {
     if (!facts.given_up->contains(id) && !facts.reaches(id))
       job.blocked_by.push_back(fmt::format("node {} does not answer", id.value));
@@ -154,7 +154,7 @@ std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& 
   }
   if (!given_up.empty() && directory.cluster() && std::ranges::includes(directory.cluster()->given_up, given_up)) {
     jobs.push_back(
-        {.id = "recovery", .kind = Job::Kind::kRecovery, .text = "the cluster goes on without the lost nodes"});
+        {.id = "recovery", .kind = Job::Kind::kRecovery, .text = "the cluster continues without the lost nodes"});
     jobs.back().end(Job::State::kDone);
   }
   const BackupCatalog catalog = BackupCatalog::of(directory);
@@ -172,7 +172,7 @@ Result<Request> cancellation(const Job& job) {
   switch (job.kind) {
     case Job::Kind::kRecovery:
       return refuse(
-          "it is too late: this node has given the lost nodes up for good, and its ranges may have gone on "
+          "it is too late: this node has permanently abandoned the lost nodes, and its ranges may have continued "
           "without them. `cairnd recover` ends the recovery");
     case Job::Kind::kIndex:
       return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};

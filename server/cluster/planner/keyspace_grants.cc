@@ -296,7 +296,7 @@ class KeyspaceGrant {
         record.replication_factor != 0 ? record.replication_factor : directory_.cluster()->replication_factor;
     const size_t wanted = std::min(asked, places.nodes());
     if (2 * places.reached() <= wanted)
-      return objection("only {} nodes answer, too few for {} copies", places.reached(), wanted);
+      return objection("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
     for (const auto& [first, last] : sharding::equal_slot_ranges(record.ranges)) {
       sharding::RangeDescriptor range =
           is_ordered(id) ? sharding::make_ordered_range(edits_.new_id(), record.name, id, {})
@@ -387,7 +387,7 @@ Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& 
 Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kVacanciesLevel)
-    return objection("the number {} gets no keyspace by itself", number);
+    return objection("the number {} gets no keyspace automatically", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;
     DirectoryChange nothing;

@@ -31,15 +31,14 @@ std::pair<std::string_view, std::string_view> obstacle_in(const PlannerFacts& fa
     return is_in_zone(facts, entry.first, zone) && facts.can_lead(entry.first);
   };
   if (std::ranges::none_of(facts.directory->nodes(), can_lead_there))
-    return {"no node there can lead", "The leaders return when a node of that zone is well and not drained."};
+    return {"no node there can lead", "The leaders return when a node of that zone is healthy and not drained."};
   if (std::ranges::none_of(row.members, can_lead_there)) {
-    return {"no node there that can lead has a copy",
-            "A copy moves there while all copies are well, if that node has room and no operator has placed the range "
-            "within cluster.settle_time. `cairnd range move` does it by hand."};
+    return {"no node there that can lead has a replica",
+            "A replica moves there while all replicas are healthy, if that node has free space and no operator has "
+            "placed the range within cluster.settle_time. `cairnd range move` does it manually."};
   }
-  return {"the copy there has not taken over yet",
-          "It does so when its node has been well for some seconds, and the "
-          "copy has caught up."};
+  return {"the replica there has not taken over yet",
+          "It does so when its node has been healthy for a few seconds, and the replica has caught up."};
 }
 
 std::optional<HealthMessage> unmet_note(const PlannerFacts& facts, KeyspaceId id, const KeyspaceRecord& record) {

@@ -38,7 +38,7 @@ std::string_view cause_seen(const HealthView& view, const HealthView::Node& node
 }
 
 constexpr const char* kBrokenHint =
-    "Look at the firewalls, the proxies and the MTU on the way: each node must be able to dial the peer port of each "
+    "Check the firewalls, the proxies and the MTU on the way: each node must be able to dial the peer port of each "
     "other one, and large packets must pass.";
 
 void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages) {
@@ -65,17 +65,17 @@ void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vec
   // The others give up a node whose disk hangs, and `disk_slow` says so.
   const bool hangs = node.report != nullptr && node.report->disk == DiskPace::kHung;
   if (node.ailment == Ailment::kSlow) {
-    messages.push_back({"node_slow",
-                        false,
-                        view.name_of(node.id) + " keeps answering late: it lacks processor time, or its network is "
-                                                "slow or loses packets",
-                        "Look at its processor limit and its network. Other nodes lead its ranges until it is well.",
-                        {node.id}});
+    messages.push_back(
+        {"node_slow",
+         false,
+         view.name_of(node.id) + " keeps answering late: it lacks CPU time, or its network is slow or loses packets",
+         "Check its CPU limit and its network. Other nodes lead its ranges until it is healthy.",
+         {node.id}});
   } else if (node.keeps_restarting) {
     messages.push_back({"node_restarts",
                         false,
                         view.name_of(node.id) + " keeps restarting",
-                        "Its log says why it ends. Other nodes lead its ranges until it has run for some seconds.",
+                        "Its log says why it exits. Other nodes lead its ranges until it has run for some seconds.",
                         {node.id}});
   } else if (node.ailment == Ailment::kBroken && !hangs) {
     messages.push_back(
@@ -99,12 +99,12 @@ void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages)
                                    view.name_of(link.second), slow ? "slow or loses packets" : "broken",
                                    slow || other == nullptr ? "" : cause_of(other->contact));
     if (told == kLinksToldMax && view.ill_links.size() > told)
-      text += fmt::format("; {} more links are ill", view.ill_links.size() - told);
+      text += fmt::format("; {} more links are faulty", view.ill_links.size() - told);
     messages.push_back({slow ? "link_slow" : "link_broken",
                         false,
                         std::move(text),
                         fmt::format("{} Other nodes pass their commands on, and lead their ranges.",
-                                    slow ? "Look at the network between them." : kBrokenHint),
+                                    slow ? "Check the network between them." : kBrokenHint),
                         {link.first, link.second}});
   }
 }
@@ -187,11 +187,10 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
       nodes.push_back(node.id);
   }
   if (nodes.empty()) return {};
-  return {
-      {"on_probation", false,
-       fmt::format("other nodes lead the ranges of {}, after slow or broken links", view.names_of(nodes)),
-       "It ends by itself, after eleven minutes at most. If it keeps coming back, look at that node's log and network.",
-       nodes}};
+  return {{"on_probation", false,
+           fmt::format("other nodes lead the ranges of {}, after slow or broken links", view.names_of(nodes)),
+           "This ends automatically within eleven minutes. If it keeps coming back, check that node's log and network.",
+           nodes}};
 }
 
 std::vector<HealthMessage> outcome_messages(const HealthView& view) {
@@ -206,7 +205,7 @@ std::vector<HealthMessage> outcome_messages(const HealthView& view) {
     messages.push_back(
         {"range_stuck", false,
          fmt::format("a range that is led by {} has committed none of its writes for seconds", view.names_of(nodes)),
-         "The other messages say why. `cairnd range list` shows how far its copies lag. If that node's INFO counts "
+         "The other messages say why. `cairnd range list` shows how far its replicas lag. If that node's INFO counts "
          "long_scripts, one of them may hold the writes, and SCRIPT KILL ends it."});
   }
   return messages;

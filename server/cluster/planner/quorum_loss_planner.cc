@@ -121,7 +121,7 @@ class Rebuild {
     shape.order.fences = false;
     const std::vector<NodeId> nodes = without(sharding::nodes_of(shape.members), *facts_.given_up);
     shape.preferred = nodes.front();
-    edits_.move(shape, nodes, "its row was not what its surviving copies say");
+    edits_.move(shape, nodes, "its row did not match its surviving replicas");
   }
 
   void fill(RangeDescriptor gap, ClusterRecord& cluster) {
@@ -133,7 +133,7 @@ class Rebuild {
     }
     gap.preferred = gap.members.front().first;
     gap.decision = {facts_.wall_ms, true,
-                    fmt::format("range {} begins empty with the {} of {}: no copy has survived", gap.id.value,
+                    fmt::format("range {} begins empty with the {} of {}: no replica has survived", gap.id.value,
                                 sharding::bounds_text(gap), gap.keyspace)};
     edits_.change.events.push_back(gap.decision.text);
     edits_.put(std::move(gap));

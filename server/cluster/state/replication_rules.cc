@@ -33,7 +33,7 @@ std::string convergent_objection(const KeyspaceRecord& record, uint32_t copies, 
   if (chosen.protocol != Protocol::kSites) return {};
   if (chosen.sloppy) return "sloppy_quorum needs the consensus quorum";
   if (const size_t sites = count_sites(directory); copies < sites)
-    return fmt::format("each of the {} sites needs a copy, and the replication_factor is {}", sites, copies);
+    return fmt::format("each of the {} sites needs a replica, and the replication_factor is {}", sites, copies);
   return {};
 }
 }  // namespace

@@ -222,9 +222,11 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
     case Kind::kBecameLeader: return note(LogLevel::kInfo, fmt::format("leader of term {}", term));
     case Kind::kSteppedDown: return note(LogLevel::kInfo, fmt::format("stepped down in term {}{}", term, because));
     case Kind::kSuspect:
-      return note(LogLevel::kError, fmt::format("the log of this replica is damaged{}{}. It neither votes nor serves "
-                                                "until its leader has filled it again",
-                                                event.detail.empty() ? "" : ": ", event.detail));
+      return note(
+          LogLevel::kError,
+          fmt::format(
+              "the log of this replica is corrupt{}{}. It neither votes nor serves until its leader has rebuilt it",
+              event.detail.empty() ? "" : ": ", event.detail));
     case Kind::kFollowerSuspect:
       return note(
           LogLevel::kError,
@@ -232,7 +234,7 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
     case Kind::kFollowerReadmitted:
       return note(LogLevel::kInfo, fmt::format("node {} is whole again and counts", node));
     case Kind::kDamaged:
-      return note(LogLevel::kError, "replica is damaged; it serves nothing until its leader has sent a snapshot");
+      return note(LogLevel::kError, "replica is corrupt; it serves nothing until its leader has sent a snapshot");
     case Kind::kMended: return note(LogLevel::kInfo, "replica is whole again");
     case Kind::kPhase:
       return note(LogLevel::kDebug, fmt::format("term {}, index {}: {}", term, event.index.value, event.detail));

@@ -225,8 +225,8 @@ void DiskKeeper::tell_storage() {
   const bool full = account_.full();
   if (full != std::exchange(told_full_, full)) {
     loop_.note(full ? LogLevel::kError : LogLevel::kInfo,
-               full ? "the disk is full: writes that add data are refused, and the node frees what room it can"
-                    : "there is space on the disk again: writes go on");
+               full ? "the disk is full: writes that add data are refused, and the node frees what space it can"
+                    : "there is space on the disk again: writes resume");
   }
   reclaims_ = data_plane_.store().space()->follow({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();

@@ -76,7 +76,7 @@ void ScrubScheduler::tick() {
     of_all_ = false;
     base_ms_ = status.ended_ms;
     save();
-    if (status.errors > 0) loop_.note(LogLevel::kError, fmt::format("scrub: {} damaged SSTables", status.errors));
+    if (status.errors > 0) loop_.note(LogLevel::kError, fmt::format("scrub: {} corrupt SSTables", status.errors));
   }
   const uint64_t interval_ms = state_.options.scrub_interval / kMillisecond;
   if (interval_ms == 0 || data_plane_.replicas().empty()) return;

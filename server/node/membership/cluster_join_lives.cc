@@ -114,10 +114,9 @@ void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
     }
     reply.newer = newer_life(known, frame);
     if (reply.newer.value != 0) {
-      loop_.note(LogLevel::kError,
-                 fmt::format("node {} was started from an older copy of its directory: life {} after life {}. It is "
-                             "refused",
-                             frame.node.value, frame.incarnation.value, reply.newer.value));
+      loop_.note(LogLevel::kError, fmt::format("node {} was started from an older copy of its directory: incarnation "
+                                               "{} after incarnation {}. It is refused",
+                                               frame.node.value, frame.incarnation.value, reply.newer.value));
     } else if (frame.takes_part && !note_life(frame)) {
       reply.node = {};  // so it tells its life again
     }

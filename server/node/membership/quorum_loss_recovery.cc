@@ -64,7 +64,7 @@ Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
   state_.identity = std::move(identity);
   joining_.update_peers();
   for (const NodeId id : lost) {
-    loop_.note(LogLevel::kWarn, fmt::format("the operator has given node {} up for good", id.value));
+    loop_.note(LogLevel::kWarn, fmt::format("the operator has permanently abandoned node {}", id.value));
     data_plane_.liveness_changed(id, false);
   }
   return {};

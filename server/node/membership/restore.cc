@@ -40,7 +40,7 @@ Result<std::string> keep_original(storage::FileSystem& fs, const std::string& da
   CAIRN_TRY(const std::string text, storage::read_file(fs, path));
   const auto cluster = from_hex(text);
   if (!cluster || cluster->size() != identity.cluster.size())
-    return Error{ErrorCode::kCorruption, path + " is damaged"};
+    return Error{ErrorCode::kCorruption, path + " is corrupt"};
   return *cluster;
 }
 
@@ -63,13 +63,11 @@ std::string mistyped_name_advice(const Identity& identity) {
 
 Error outlived_error(const std::string& data_dir, const Identity& identity) {
   return {ErrorCode::kInvalidArgument,
-          fmt::format(
-              "{} is an older copy of the directory of node {}: the other nodes have seen a newer one, or have given "
-              "it up. What the "
-              "node has promised since is not in it, so it is refused for good. The other nodes serve without it. "
-              "To use copies of all nodes as a cluster of their own, run `cairnd restore --data-dir DIR --name NAME` "
-              "on each",
-              data_dir, identity.node.value)};
+          fmt::format("{} is an older copy of the directory of node {}: the other nodes have seen a newer one, or have "
+                      "given it up. What the node has promised since is not in it, so it is refused permanently. The "
+                      "other nodes serve without it. To use copies of all nodes as a cluster of their own, run `cairnd "
+                      "restore --data-dir DIR --name NAME` on each",
+                      data_dir, identity.node.value)};
 }
 
 std::string copy_cluster_id(std::string_view cluster, std::string_view name) {

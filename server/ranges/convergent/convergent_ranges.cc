@@ -112,7 +112,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     const auto others = static_cast<size_t>(std::ranges::count_if(
         present, [&](NodeId other) { return other != exchange.self() && exchange.reaches(other); }));
     if (2 * others < present.size()) return;
-    loop_.note(LogLevel::kWarn, id, "the damaged replica begins empty, and the others fill it");
+    loop_.note(LogLevel::kWarn, id, "the corrupt replica starts empty, and is rebuilt from the others");
     host.renew(id);
   }
 

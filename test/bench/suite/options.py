@@ -52,7 +52,7 @@ def make_parser() -> argparse.ArgumentParser:
     parser.add_argument("--limit", type=float, help=f"seconds after which no turn begins; default: {STANDARD_LIMIT} for the sections of `all`, else a day")
     parser.add_argument("--only", metavar="SET,ZADD", help="only the rows that begin so; in the sections of `all`, the others keep their results")
     parser.add_argument("--before", type=program, metavar="BINARY", help="an older cairnd to compare with")
-    parser.add_argument("--package", type=program, metavar="BINARY", help="a second cairnd, for further ratios of one node and beside etcd")
+    parser.add_argument("--package", type=program, metavar="BINARY", help="a second cairnd, for further ratios of one node and against etcd")
     parser.add_argument("--data", metavar="FOLDER", help="the sets of samples: *.txt.xz, where a line `# name` begins a series and the others "
                         "are `milliseconds value`, or *.csv.xz with a date and a column for each series")
     parser.add_argument("--folder", metavar="FOLDER", help="where the loaded nodes stay, so that the next run need not load them again")

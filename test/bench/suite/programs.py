@@ -47,7 +47,7 @@ def build_ours() -> None:
 
 def machine() -> str:
     models = re.findall(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
-    return f"{len(os.sched_getaffinity(0))} processors, {models[0] if models else os.uname().machine}"
+    return f"{len(os.sched_getaffinity(0))} CPUs, {models[0] if models else os.uname().machine}"
 
 
 def find(options: argparse.Namespace, sides: set[str]) -> Programs:

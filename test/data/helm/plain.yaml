@@ -325,7 +325,7 @@ spec:
               done
               # A cluster that does not answer may need this upgrade. So only a loss of pods is refused then.
               if [ -z "$members" ] && { [ "$RUNNING" -gt 3 ] || getent hosts cairn-3.cairn-nodes.db.svc.cluster.local >/dev/null; }; then
-                echo "replicas goes down to 3, and no node tells who the members are: mend the cluster first" >&2
+                echo "replicas goes down to 3, and no node reports the members: repair the cluster first" >&2
                 exit 1
               fi
           env:

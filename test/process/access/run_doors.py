@@ -139,7 +139,7 @@ def untrusted_certificate(workspace):
     certs.make("create-node", "--overwrite")
     second.process.send_signal(signal.SIGHUP)
     logged(second, "cannot connect anew")
-    expect("does not know the authority" in messages(second), "the cause: " + messages(second))
+    expect("does not know the CA" in messages(second), "the cause: " + messages(second))
     wait_for(lambda: "certificate" in messages(first), "the warning on the other node")
     # The side connections may not have been opened yet, and now they cannot be. The existing ones must keep working.
     for node in cluster.nodes:

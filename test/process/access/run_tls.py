@@ -117,7 +117,7 @@ def certificates(workspace):
                                   "admin.tls": "accept"}).start().nodes[0]
     ada = certs.client("ada")
     expect(not is_refused(node.tls, context_for(certs.ca, ada)), "a client with its certificate")
-    for pair, reason in ((None, "it has shown no certificate"), (foreign.client("eve"), "(CN=eve) is from a foreign authority")):
+    for pair, reason in ((None, "it has shown no certificate"), (foreign.client("eve"), "(CN=eve) is from an unknown CA")):
         expect(is_refused(node.tls, context_for(certs.ca, pair)), reason)
         logged(node, reason)
     with socket.socket() as probe:
@@ -136,7 +136,7 @@ def certificates(workspace):
     cairnd("config", "set", "admin.tls=require", "--address", address)
     expect([http_request(node.admin, "GET", path)[0] for path in ("/livez", "/readyz", "/metrics", "/v1/nodes", "/")] == [200, 200, 403, 403, 403], "require")
     expect("--cacert" in cairnd("node", "list", "--address", address, code=2), "advice for who comes without TLS")
-    expect("foreign authority" in cairnd("node", "list", "--address", "https://" + address, code=1), "an authority that is not known")
+    expect("unknown CA" in cairnd("node", "list", "--address", "https://" + address, code=1), "an authority that is not known")
     cairnd("node", "list", "--address", address, "--cacert", certs.ca, "--cert", ada[0], "--key", ada[1])
     expect(len(json.loads(cairnd("range", "list", "--key", "a", "--json", "--config", node.file, "--cert", ada[0]))) == 1, "--key of range list")
     cairnd("health", "--config", node.file)

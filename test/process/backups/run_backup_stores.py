@@ -74,8 +74,8 @@ def lost_objects(workspace):
     expect(not any(backup["damage"] for backup in site.get("backups")), "the next backup has not mended the others")
     manifest = store / "backups" / site.ids()[0]
     manifest.write_bytes(manifest.read_bytes()[::-1])
-    site.run("backup verify", 1, "damaged")
-    expect("damaged" in site.get("backups")[0]["damage"], "the list does not show the damaged manifest")
+    site.run("backup verify", 1, "corrupt")
+    expect("corrupt" in site.get("backups")[0]["damage"], "the list does not show the damaged manifest")
 
 
 def plain_store_without_label(workspace):

@@ -146,7 +146,7 @@ def damage_and_keys(workspace):
         expect(0 < sent[0] < sent[1] / 20, "the second backup has sent %d of %d bytes" % tuple(sent))
         chunk = max(store.glob("chunks/*"), key=lambda file: file.stat().st_size)
         good = chunk.read_bytes()
-        for harm, words in (chunk.unlink, "missing"), (lambda: chunk.write_bytes(good[:999] + bytes([good[999] ^ 1]) + good[1000:]), "damaged"):
+        for harm, words in (chunk.unlink, "missing"), (lambda: chunk.write_bytes(good[:999] + bytes([good[999] ^ 1]) + good[1000:]), "corrupt"):
             harm()
             site.run("backup verify" + alone, 1, "%s" % chunk.name)
             site.run("backup verify", 1, words)
@@ -156,7 +156,7 @@ def damage_and_keys(workspace):
         newest, *older = site.ids()
         manifest = store / "backups" / older[0]
         manifest.write_bytes(manifest.read_bytes()[:-1])
-        site.run("backup list" + alone, says="is damaged")
+        site.run("backup list" + alone, says="is corrupt")
         site.run("backup delete %s --yes" % older[1], says="chunks stay")
         site.run("backup delete %s" % older[0], 2, "--yes")
         for name in older[0], older[2]:
@@ -230,11 +230,11 @@ def too_little_room(workspace):
     old, new = (Place(workspace, name, "small=%s large=%s" % (small, large)) for name in ("old", "new"))
     old.send(strings(130, 1 << 20))
     restart(old, small, "1m")
-    old.run("backup create", 1, "too little room")
+    old.run("backup create", 1, "not enough free space")
     expect(not list(Path("/proc/%d/root%s" % (old.asked.pid, small)).glob("chunks/*")), "chunks were written")
     old.run("backup create --store large")
     restart(new, new.asked.directory + "/data", "160m")
-    new.run("backup restore --store large", 1, "too little room")
+    new.run("backup restore --store large", 1, "not enough free space")
     expect(new.call("DBSIZE") == 0, "keys were written")
 
 

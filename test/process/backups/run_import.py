@@ -91,7 +91,7 @@ def prefix_rules(workspace):
     for words in "orders --number=5 --prefix=order: --ranges=1", "carts --prefix=cart: --consensus=quorum --ranges=1":
         cairnd("keyspace", "create", *words.split(), "--config", node.file)
     with node.client_connection() as new:
-        for more, words in ([("SET", "cart:1", 1)], "convergent"), ([("SELECT", 5), ("SET", "order:1", 2)], "would go too"):
+        for more, words in ([("SET", "cart:1", 1)], "eventually consistent"), ([("SELECT", 5), ("SET", "order:1", 2)], "would go too"):
             with saved(workspace, [("SET", "a", 1), ("SET", "order:1", 1), *more]) as (_, file):
                 cairnd("import", to(node), file, "--existing=replace", code=1, says=words)
         expect(new.pipeline([("GET", "a"), ("GET", "order:1")]) == [None, None], "a refused import has written")
@@ -148,7 +148,7 @@ def user_and_tls(workspace):
         run_all(new, [("ACL", "SETUSER", "ada", "on", ">a-password", "~*", "+@all", "-config", "-info"),
                       ("ACL", "SETUSER", "bob", "on", ">a-password", "~*", "+@read", "+@connection")])
         words = (file, "--to=127.0.0.1:%d" % node.tls, "--password-file", password)
-        cairnd("import", *words, "--user=ada", "--tls", code=1, says="authority")
+        cairnd("import", *words, "--user=ada", "--tls", code=1, says="unknown CA")
         cairnd("import", *words, "--user=bob", "--cacert", certs.ca, code=1, says="NOPERM")
         cairnd("import", *words, "--user=ada", "--cacert", certs.ca, says="imported 2 keys")
         cairnd("verify", *words, "--user=bob", "--cacert", certs.ca, says="all equal")

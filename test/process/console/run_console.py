@@ -54,7 +54,7 @@ def go_to(browser, page):
 
 
 def check_overview(browser, workspace):
-    headline(browser, "All is well")
+    headline(browser, "Healthy")
     shows(browser, "#verdict-more", "Any one node may fail")
     # The load goes to node 2 alone, and began before the browser did.
     browser.until("document.querySelector('#cluster-commands .curve')?.getAttribute('d').includes('L')", "a chart")
@@ -299,14 +299,14 @@ def says_that_its_node_is_gone(workspace):
         headline(browser, "Node 1 does not answer")
         browser.until("document.querySelector('[data-view=%s]').checkVisibility()" % (view.split("/")[0] or "overview"), "the view " + view)
         page = browser.text("body")
-        expect("Node 1 does not answer" in page and "All is well" not in page and "nodes reachable" not in page, "#%s says %s" % (view, page))
+        expect("Node 1 does not answer" in page and "Healthy" not in page and "nodes reachable" not in page, "#%s says %s" % (view, page))
         expect(is_grey(browser, "[data-view]:not([hidden])") and not is_grey(browser, "#others"), "only the figures of #%s are grey" % view)
         wanted = ["http://127.0.0.1:%d/%s" % (other.admin, view and "#" + view) for other in others]
         expect(links_to_others(browser) == wanted, "the links of #%s: %s" % (view, links_to_others(browser)))
         expect("does not answer" in browser.value("document.title"), "the title of the tab")
 
     def is_back():
-        headline(browser, "All is well")
+        headline(browser, "Healthy")
         expect(not is_grey(browser, "#glance-nodes") and not links_to_others(browser) and "answer" not in browser.value("document.title"), "still stale")
         shows(browser, "#glance-nodes tbody", "/s")
 
@@ -362,13 +362,13 @@ def keeps_tls_and_login_while_gone(workspace):
         browser.submit("#token", "secret")
         browser.until("gate.innerText.includes('The node does not answer')", "why the login does not go on")
         node.start()
-        headline(browser, "All is well")
+        headline(browser, "Healthy")
         node.kill()
         headline(browser, "Node 1 does not answer")
         expect(links_to_others(browser) == ["https://127.0.0.1:%d/" % other.admin for other in others], "the links: %s" % links_to_others(browser))
         expect("after a new login" in browser.text("#verdict-more"), "the page says " + browser.text("#verdict-more"))
         node.start()
-        headline(browser, "All is well")
+        headline(browser, "Healthy")
         expect(browser.text("#caller-name") == "ada · admin", "the login has ended")
     finally:
         browser.close()

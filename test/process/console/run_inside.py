@@ -253,7 +253,7 @@ def check_box(browser, workspace, node, number):
 def keyspace_tree_and_box(workspace):
     node = single(workspace, {"cluster.ranges": 2})
     with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
-        shows(browser, "#verdict-more", "1 copy of each key")
+        shows(browser, "#verdict-more", "1 replica of each key")
         number, range_id = check_new_keyspace(browser, workspace, node)
         check_tree(browser, workspace, node, number, range_id)
         check_retention(browser, node)
@@ -281,7 +281,7 @@ def notes_show(workspace):
     with console_of(workspace, cluster.start().nodes[0]) as browser:
         shows(browser, "#messages .note", "If zone a is lost")
         shows(browser, "#messages code", "cairnd node list")
-        shows(browser, "#verdict", "All is well")
+        shows(browser, "#verdict", "Healthy")
         look_at(browser, workspace, "note", "#messages .note b", "#messages .note span")
 
 

@@ -217,11 +217,11 @@ def refused_labs(workspace):
 def says_it_is_gone(browser):
     shows(browser, "#gone:not([hidden]) h1", "The lab does not answer")
     expect(is_grey(browser, "#node-1") and not is_grey(browser, "#verdict"), "only the figures are grey")
-    expect(not any(claim in browser.text("body") for claim in ("All is well", "nodes run")), "the page says " + browser.text("body"))
+    expect(not any(claim in browser.text("body") for claim in ("Healthy", "nodes run")), "the page says " + browser.text("body"))
 
 
 def says_it_is_back(browser):
-    shows(browser, "#node-1", "All is well")
+    shows(browser, "#node-1", "Healthy")
     shows(browser, "body", "3 of 3 nodes run")
     expect("The lab does not answer" not in browser.text("body") and not is_grey(browser, "#node-1"), "the page is still stale")
 
@@ -280,7 +280,7 @@ def page(workspace):
         browser.click("#heal-all")
         browser.click("[aria-label='Start node 2']")
         shows(browser, "#n-faults", "No link")
-        shows(browser, "#node-2", "All is well")
+        shows(browser, "#node-2", "Healthy")
         expect(browser.value("document.querySelector('main img') === null"), "markup has become an element")
         clean(browser, lab.page, ("401", "400"))
         lab.process.send_signal(signal.SIGSTOP)

@@ -43,7 +43,7 @@ def one_of_three(workspace):
     expect(set(read(survivor).values()) == {b"old"}, "the keys")
     write(survivor, "new")
     for ghost in others:
-        expect(ghost.start().process.wait(20) != 0 and "refused for good" in ghost.tail(), "a node that was given up")
+        expect(ghost.start().process.wait(20) != 0 and "refused permanently" in ghost.tail(), "a node that was given up")
     survivor.kill()
     survivor.start().wait_ready()
     cluster.nodes += others

@@ -99,7 +99,7 @@ def option(workspace):
             ("default", {}, 400, "no stream"), ("default", {"events": "A"}, 400, "no stream"), ("default", {"stream": STREAM, "events": "?"}, 400, "no class"),
             ("default", {"stream": STREAM, "keep": "soon"}, 400, "no length"), ("default", {"stream": STREAM, "keep": "5ms"}, 400, "1s to 100y"),
             ("default", {"stream": STREAM, "events": "Am"}, 400, "m and n"), ("default", {"stream": STREAM, "events": ""}, 400, "classes"),
-            ("default", {"stream": "feed:" + "x" * 300}, 400, "256 bytes"), ("default", {"stream": "q:s"}, 409, "convergent"),
+            ("default", {"stream": "feed:" + "x" * 300}, 400, "256 bytes"), ("default", {"stream": "q:s"}, 409, "eventually consistent"),
             ("default", {"stream": "c:s"}, 409, "evicts"), ("q", {"stream": STREAM}, 409, "one leader"), ("series", {"stream": STREAM}, 409, "retention")):
         refused(patch(node, name, feed=feed, compression="zstd"), status, words)
     expect(get(cluster, "/v1/keyspaces/default")["compression"]["origin"] == "configuration", "a refused change has changed something")

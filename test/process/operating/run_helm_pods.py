@@ -289,7 +289,7 @@ def check_before_upgrade(workspace):
         config["value"] += "\nlog.level: lound"
         release.run_job("cairn-check", "log.level")
         config["value"], running["value"] = right, "4"
-        release.run_job("cairn-check", "no node tells")
+        release.run_job("cairn-check", "no node reports")
         running["value"] = "0"
         release.start()
         release.run_job("cairn-check", "cairn-3 is a member")
@@ -299,7 +299,7 @@ def check_before_upgrade(workspace):
         release.run_job("cairn-check")
         for pod in release.pods:
             pod.kill()
-        release.run_job("cairn-check", "no node tells")
+        release.run_job("cairn-check", "no node reports")
 
 
 def hung_loop(workspace):

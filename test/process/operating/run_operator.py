@@ -173,7 +173,7 @@ def grow_and_shrink(workspace):
     site.must("config set cluster.snapshot_bytes_per_second=16KiB")
     wait_for(lambda: site.run("range move 3 --from 2 --to 4 --no-wait").returncode == 0, "the move")
     site.says("snapshot-in", "job list --node 4")
-    site.refused("job wait --timeout 0", 1, "it goes on")
+    site.refused("job wait --timeout 0", 1, "it continues")
     with site.at_terminal(["job", "wait", "range-3-1"]) as (waiter, keyboard):
         os.read(keyboard, 1)  # of its progress bar
         site.recipe("running: Cancel a job")

@@ -251,7 +251,7 @@ TEST_CASE("a value or a comment that swallows the next lines is refused") {
     CHECK(refusal_of(d + "requirepass: " + quote + "hush\n").starts_with("2: `requirepass` lacks its closing quote"));
   }
   CHECK(refusal_of(d + "requirepass: \"hush\\\"\nlog.level: warn\n").starts_with("2: `requirepass` lacks its closing"));
-  CHECK(refusal_of(d + "requirepass: hush\n of the shop\n").starts_with("2: `requirepass` goes on in the next line"));
+  CHECK(refusal_of(d + "requirepass: hush\n of the shop\n").starts_with("2: `requirepass` continues on the next line"));
   CHECK(refusal_of(d + "# of the shoprequirepass: hush\n").starts_with("2: `requirepass` is part of a comment here"));
   CHECK(refusal_of(d + "peer:  # nodes  tls: require\n").starts_with("2: `peer.tls` is part of a comment here"));
   for (const char* meant :

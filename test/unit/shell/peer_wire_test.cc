@@ -69,11 +69,11 @@ TEST_CASE("errors of frames say what was wrong") {
   FrameReader in_header;
   in_header.add(std::string(kFrameHeaderBytes, 'x'));
   CHECK_FALSE(in_header.next());
-  CHECK(in_header.error() == "damaged frame header");
+  CHECK(in_header.error() == "corrupt frame header");
   FrameReader in_payload;
   in_payload.add(frame_header(3, 7) + "abc");
   CHECK_FALSE(in_payload.next());
-  CHECK(in_payload.error() == "damaged frame of 3 bytes");
+  CHECK(in_payload.error() == "corrupt frame of 3 bytes");
 }
 
 TEST_CASE("a large frame is collected apart, whatever the pieces it comes in") {

@@ -48,7 +48,7 @@ struct CatchUpRig {
 TEST_CASE_METHOD(CatchUpRig, "a node has not caught up while a voter is behind, and only that one is asked for again") {
   node->applied[2] = 9;
   const Instant began = clock.now();
-  CHECK(probe() == "copies here are behind their leaders: 1, first that of range 2");
+  CHECK(probe() == "replicas here are behind their leaders: 1, starting with range 2");
   CHECK(clock.now() - began == kSecond);
   loop.run_after(500 * kMillisecond, [&] { node->applied[2] = 10; });
   CHECK(probe().empty());

@@ -38,10 +38,10 @@ TEST_CASE("a key of an RDB file is cut between its elements, and only a small on
 TEST_CASE("a fault of an RDB file names its key and offset") {
   CHECK(pieces_of("REDIS0004\xfe\3\2\1s\2\1a\1a\xff") ==
         "key 's' of database 3 at byte 11: a member or field occurs twice");
-  CHECK(pieces_of("REDIS0004\0\1k\5ab"s) == "key 'k' of database 0 at byte 9: the file is cut off at byte 15");
+  CHECK(pieces_of("REDIS0004\0\1k\5ab"s) == "key 'k' of database 0 at byte 9: the file is truncated at byte 15");
   CHECK(pieces_of("VALKEY081\x17\1k").ends_with("does not know the value type 23 of RDB version 81"));
   CHECK(pieces_of("REDIS0009\xff"
-                  "12345678") == "the file is damaged: its checksum at byte 10 does not fit");
+                  "12345678") == "the file is corrupt: its checksum at byte 10 does not match");
 }
 
 TEST_CASE("the reader of RDB passes over what Cairn cannot hold") {

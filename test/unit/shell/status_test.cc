@@ -44,9 +44,9 @@ TEST_CASE("the status page of a healthy cluster") {
         "ok: any one node may fail\n"
         "2 of 2 nodes reachable, 2 ranges, cluster c0ffee\n"
         "\n"
-        "NODE  STATE  LEADS  COPIES  BEHIND  CLIENTS        ADMIN\n"
-        "1     up     2      2       0       10.0.0.1:6379  10.0.0.1:8379\n"
-        "2     up     0      2       7       10.0.0.2:6379  10.0.0.2:8379\n");
+        "NODE  STATE  LEADS  REPLICAS  BEHIND  CLIENTS        ADMIN\n"
+        "1     up     2      2         0       10.0.0.1:6379  10.0.0.1:8379\n"
+        "2     up     0      2         7       10.0.0.2:6379  10.0.0.2:8379\n");
 }
 
 TEST_CASE("the status page says what is wrong, what to do, and who must not fail") {
@@ -61,7 +61,7 @@ TEST_CASE("the status page says what is wrong, what to do, and who must not fail
   CHECK_FALSE(is_well(answers));
   const std::string page = status_page(answers);
   CHECK(page.starts_with("degraded: must not fail: node 1 (2 ranges)\n"));
-  CHECK(page.find("2     no answer  -      -       -       10.0.0.2:6379") != std::string::npos);
+  CHECK(page.find("2     no answer  -      -         -       10.0.0.2:6379") != std::string::npos);
   CHECK(page.ends_with("\nwarning: node 2 does not answer\\x1b[2J\n  Start it again.\n"));
 
   answers.cluster["copies"]["leaderless"] = 1;

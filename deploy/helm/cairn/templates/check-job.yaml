@@ -54,7 +54,7 @@ spec:
               done
               # A cluster that does not answer may need this upgrade. So only a loss of pods is refused then.
               if [ -z "$members" ] && { [ "$RUNNING" -gt {{ $replicas }} ] || getent hosts {{ $name }}-{{ $replicas }}.{{ $domain }} >/dev/null; }; then
-                echo "replicas goes down to {{ $replicas }}, and no node tells who the members are: mend the cluster first" >&2
+                echo "replicas goes down to {{ $replicas }}, and no node reports the members: repair the cluster first" >&2
                 exit 1
               fi
           env:

@@ -91,7 +91,8 @@ Route key_browser_route(std::string_view path, std::string_view id, std::string_
           .parameters = {},
           .body = body,
           .answers = {{200, kJson, page, "One page"},
-                      {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
+                      {403, kProblemJson, "Problem",
+                       "The user lacks permission, or clients need a password while the API needs none"},
                       {404, kProblemJson, "Problem", "No such keyspace"},
                       {409, kProblemJson, "Problem", "A key is too long, or has just changed its type"}},
           .run = std::move(run)};
@@ -115,7 +116,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
                       {.name = "end", .kind = ParameterKind::kBytes, .help = "only keys below it", .example = "b"},
                       {.name = "limit",
                        .kind = ParameterKind::kNumber,
-                       .help = "keys of one page, 100 without it; the header Link names the next page",
+                       .help = "keys of one page, 100 by default; the header Link names the next page",
                        .example = "100",
                        .low = 1,
                        .high = kKeysOfPageMax},
@@ -123,7 +124,8 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
                       choice("values", "true: with the values of strings")},
        .body = {},
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Key"}})", "One page"},
-                   {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
+                   {403, kProblemJson, "Problem",
+                    "The user lacks permission, or clients need a password while the API needs none"},
                    {404, kProblemJson, "Problem", "No such keyspace"},
                    {409, kProblemJson, "Problem", "The keyspace is neither ordered nor compound"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) { list_keys(sources, call, done); }});

@@ -61,8 +61,8 @@ std::vector<CliArgument> protocols_arguments() {
                       {"--only", "PART,...", "of speed, neighbours, kills and cuts (all)", false, true},
                       {"--keyspaces", "NAME,...", "such as raft,raft-memory,quorum-r1-w1 (all eleven)", false, true},
                       {"--seconds", "S", "of the load on one keyspace in one round (0.5)"},
-                      {"--rounds", "N", "speeds are medians of so many (5)"},
-                      {"--faults", "N", "so many kills, and so many cuts (3)"}});
+                      {"--rounds", "N", "speeds are medians of this many rounds (5)"},
+                      {"--faults", "N", "number of kills, and of network partitions (3)"}});
 }
 
 Result<BenchPlan> protocols_plan(const CliInput& input) {
@@ -80,7 +80,7 @@ Result<BenchPlan> protocols_plan(const CliInput& input) {
 std::vector<CliArgument> compaction_arguments() {
   return with_output({{"--workloads", "NAME,...", "of uniform, zipf, insert, delete and ttl (all)", false, true},
                       {"--strategies", "NAME,...", "of stcs, lcs, twcs and ics (all)", false, true},
-                      {"--memtables", "N", "the keys would fill so many (512)"}});
+                      {"--memtables", "N", "the keys would fill this many (512)"}});
 }
 
 Result<CompactionBenchPlan> compaction_plan(const CliInput& input) {

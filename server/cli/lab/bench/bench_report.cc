@@ -30,7 +30,7 @@ std::vector<BenchSection> protocol_sections() {
             {"messages", "messages", 2},
             {"round_trips", "round trips", 2},
             {"syncs", "syncs", 3},
-            {"raft_p99_beside", "Raft's p99 beside it", 2},
+            {"raft_p99_beside", "Effect on Raft's p99", 2},
             {"errors", "errors"}}},
           {"A node is killed. Lost writes were answered OK and are gone; stale reads missed such a write that is not.",
            {name,

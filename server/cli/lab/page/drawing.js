@@ -160,7 +160,7 @@ function drawRows(node, frame, width) {
   const absent = { dead: "its data waits on its disk", paused: "it is frozen" }[node.state];
   return frame.ranges.map((range) => {
     const log = frame.logs.get(`${node.id}/${range.id}`);
-    if (!log) return [drawn("text", { class: "fact", x: 0, y: 24 }, absent ?? `no copy of range ${range.id}`)];
+    if (!log) return [drawn("text", { class: "fact", x: 0, y: 24 }, absent ?? `no replica of range ${range.id}`)];
     return isConvergent(frame.protocol)
       ? drawCopy(frame.values.get(node.id), width)
       : drawLog(log, range, frame, width);

@@ -31,7 +31,7 @@ async function writeAndFlush(subject, script, number) {
   await askStorage(subject, "flush", "POST");
   const { runs } = await until("the end of a compaction", async () => {
     const [tree] = await askStorage(subject, "levels");
-    if (!tree) throw new NodeError(`node ${node} has no copy of ${keyspace}`);
+    if (!tree) throw new NodeError(`node ${node} has no replica of ${keyspace}`);
     // A time window that has just closed is merged only after the next flush.
     return !tree.compacting && (!tree.next || tree.next.cause === "window") && tree;
   });

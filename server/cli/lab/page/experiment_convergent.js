@@ -7,7 +7,7 @@ import { known, switchLinks } from "./switches.js";
 async function awaitSilence(one, other) {
   const misses = async (node, peer) =>
     (await call(node, "GET", "/v1/nodes")).find(({ id }) => id === peer).state !== "reachable";
-  await until("the notice of the cut", async () => (await misses(one, other)) && misses(other, one));
+  await until("detection of the network partition", async () => (await misses(one, other)) && misses(other, one));
 }
 
 export const staleRead = {
@@ -16,7 +16,7 @@ export const staleRead = {
   reading: "using/convergent.md#leaderless-quorums",
   title: "A stale read, and read repair",
   expect:
-    "A key has N copies. A write waits for W of them, and a read asks R. " +
+    "A key has N replicas. A write waits for W of them, and a read asks R. " +
     "With N = 3, W = 1 and R = 1, a write quorum and a read quorum need not share a replica, because R + W ≤ N. So a read " +
     "can miss a write that was acknowledged. A read of all replicas sees the difference, and repairs it.",
   async run(guide) {
@@ -132,7 +132,7 @@ export const conflicts = {
     for (const [i, way] of WAYS.entries()) {
       for (const [side, node] of nodes.entries()) {
         const write = await recordCommand(subjectOf(way), node, way.writes[side].split(" "));
-        if (i === 0) guide.scene(`The site ${sites[side]} takes a write by itself.`, write);
+        if (i === 0) guide.scene(`The site ${sites[side]} takes a write independently.`, write);
       }
       seen[i].apart = await Promise.all(nodes.map((node) => readWay(way, subjectOf(way), node)));
       show();

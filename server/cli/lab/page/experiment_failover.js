@@ -96,7 +96,7 @@ export const failover = {
     const cases = [];
     for (const half of halves) cases.push(await awaitRecovery(half, behind));
     if (cases.some(({ value }) => value !== VALUE))
-      return { late: true, held: false, text: "The leader had noticed the cut before the writes came. Try it again." };
+      return { late: true, held: false, text: "The leader had noticed the network partition before the writes came. Try it again." };
     guide.figure(
       `Node ${leader} dies. Node ${ahead} has its last entry, and node ${behind} lacks it`,
       electionsSideBySide(cases, leader),

@@ -65,7 +65,7 @@ export const growth = {
   title: "A range splits, and a node joins",
   expect:
     "A keyspace begins as one range. Under load the planner splits it where that halves the load. Then a new node joins, " +
-    "and copies of ranges move to it. The client goes on all the time, and no command fails.",
+    "and replicas of ranges move to it. The client keeps running, and no command fails.",
   async run(guide) {
     demandRoomForNode();
     const subject = await guide.keyspace("growth", { ranges: 1, ranges_min: 1, rebalancing: "dynamic" });
@@ -94,7 +94,7 @@ export const growth = {
     return {
       held: load.failures === 0 && sum === load.increments,
       text:
-        `One range has become ${ranges.length}, and node ${joined} holds ${count(ranges.filter(isOnJoined).length, "copy", "copies")} of them. ` +
+        `One range has become ${ranges.length}, and node ${joined} holds ${count(ranges.filter(isOnJoined).length, "replica", "replicas")} of them. ` +
         `Of ${count(load.commands, "command")}, ${load.failures} failed. The client counted ${load.increments} increments, and the keys add up to ${sum}.`,
     };
   },

@@ -55,7 +55,7 @@ export const indexes = {
   reading: "using/search.md",
   title: "A local and a global index",
   expect:
-    "A local index lies beside its documents, so a write stays in one range, but a query must ask every range. A global " +
+    "A local index is stored with its documents, so a write stays in one range, but a query must ask every range. A global " +
     "index lies by term, so a query asks few ranges, but a write becomes a transaction across ranges.",
   async run(guide) {
     const both = [];

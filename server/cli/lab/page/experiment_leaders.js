@@ -125,7 +125,7 @@ export const lostTail = {
         (dropped ? `, and node ${old} has dropped its log from entry ${dropped} on. ` : ". ") +
         (held
           ? "An acknowledged write is gone."
-          : "The leader had noticed the cut before the write came. Try it again."),
+          : "The leader had noticed the network partition before the write came. Try it again."),
     };
   },
 };

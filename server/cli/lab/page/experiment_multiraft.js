@@ -48,7 +48,7 @@ export const multiRaft = {
   title: "Multi-Raft: a node dies",
   expect:
     "Every range is a Raft group of its own, with its own log, term and leader, and each node leads some of them. When " +
-    "a node dies, only the ranges that it has led hold an election. The others lose at most a follower, and go on.",
+    "a node dies, only the ranges that it has led hold an election. The others lose at most a follower, and keep serving.",
   async run(guide) {
     const ranges = Math.max(RANGES, known.lab.nodes.length + 1); // Some node must lead several.
     const subject = await guide.keyspace("multi-raft", { ranges, rebalancing: "fixed", replication_factor: 3 });

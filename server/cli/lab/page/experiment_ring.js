@@ -120,8 +120,8 @@ export const ring = {
       held: real.amongOld === 0 && real.moved < modulo.moved && copies < modulo.moved,
       text:
         `Node ${joined} took ${wholePercent(real.moved)} of the ring, and ${wholePercent(real.amongOld)} moved among the old nodes. ` +
-        `Under hash mod N, ${wholePercent(modulo.moved)} would have moved. The planner, which also keeps the copies of a ` +
-        `range in different sites, has moved ${wholePercent(copies)} of the keyspace's copies.`,
+        `Under hash mod N, ${wholePercent(modulo.moved)} would have moved. The planner, which also keeps the replicas of a ` +
+        `range in different sites, has moved ${wholePercent(copies)} of the keyspace's replicas.`,
     };
   },
 };

@@ -12,7 +12,7 @@ const REASONS = {
   evaluated: "The result is computed once. Only the changed rows are replicated, and not the command.",
   appended: "It is only in memory so far, and a power failure would take it.",
   "entry-sent": "The leader does not wait for its own disk first: all disks work at the same time.",
-  "on-disk": "Now this copy survives a power failure.",
+  "on-disk": "Now this replica survives a power failure.",
   "ack-sent": "A follower acknowledges only what is on its disk.",
   committed: "Every later leader will have this entry.",
   "commit-sent": "The client does not wait for this message.",
@@ -51,7 +51,7 @@ const REASONS = {
 // These reasons take the place of the usual ones for an entry of a transaction.
 const REASONS_BY_PURPOSE = {
   "applied intent": "The entry is only an intent. Its keys stay locked, and no read sees it.",
-  "committed intent": "This range has now promised for good, but the transaction is not decided yet.",
+  "committed intent": "This range is now durably prepared, but the transaction is not decided yet.",
   "committed decision": "This is the moment at which the whole transaction commits.",
 };
 

@@ -120,7 +120,7 @@ function saying(node, view) {
   if (node.state === "dead") return ["Its data is still on its disk."];
   if (node.state === "paused") return ["It is frozen, and its connections stay open."];
   if (!view) return [known.views ? "It does not answer yet." : ""];
-  return [make("span", "tag " + view.status, view.status), view.message ? sentence(view.message) : "All is well"];
+  return [make("span", "tag " + view.status, view.status), view.message ? sentence(view.message) : "Healthy"];
 }
 
 function showNodes() {

@@ -39,7 +39,7 @@ MSET_KEYS = 10_000
 
 
 def any_keys(run: Run) -> None:
-    """MSET, a script, EXEC and MGET on keys of several ranges, beside keys that lie together"""
+    """MSET, a script, EXEC and MGET on keys of several ranges, vs. keys that lie together"""
     cluster = run.servers.cluster()
     msets = [(target_of(cluster), Load(side, f"MSET {a} {VALUE} {b} {VALUE}")) for side, (a, b) in KEY_PAIRS.items()]
     run.race("MSET of one client", msets, clients=1, figure="p50_ms")
@@ -129,7 +129,7 @@ def across_ranges(run: Run) -> None:
 
 
 def forwarded(run: Run) -> None:
-    """SET, GET and INCR on three nodes beside an older build, at the leader and through another node"""
+    """SET, GET and INCR on three nodes vs. an older build, at the leader and through another node"""
     expect(BEFORE in run.programs.paths, "name the older cairnd with --before")
     # Two starts of one binary differ by their order, so there are two pairs of clusters, and each build starts first in one of them.
     pairs = [{side: run.servers.cluster(3, {"cluster.balance": False}, run.programs.paths[side]) for side in order}
@@ -147,7 +147,7 @@ def forwarded(run: Run) -> None:
 
 
 def pipeline_pairs(run: Run) -> None:
-    """pairs of GET and INCR on one key in one pipeline, through another node beside the leader, with nodes 1 ms apart"""
+    """pairs of GET and INCR on one key in one pipeline, through another node vs. the leader, with nodes 1 ms apart"""
     lab = Lab(str(run.servers.folder()), "--cluster.balance=false")  # The leader must not follow the client.
     run.servers.ending.callback(lab.stop)
     lab.wait_well()

@@ -61,7 +61,7 @@ def two_backups(run: Run, cluster: Cluster) -> None:
 
 
 def backup(run: Run) -> None:
-    """a client's waits during a backup, the size of the next backup, and a restore into five nodes beside `redis-cli --pipe`"""
+    """a client's waits during a backup, the size of the next backup, and a restore into five nodes vs. `redis-cli --pipe`"""
     commands, store = random_strings(run), run.servers.folder()
     with Servers() as servers:
         cluster = cluster_with(servers, store)
@@ -82,11 +82,11 @@ def timed_job(cluster: Cluster, program: str, verb: str) -> Figures:
     wait_quiet(pids, share=0.2)
     used = cpu_seconds(*pids)
     took = seconds(lambda: cairnd("backup", verb, address(cluster), binary=program))
-    return {f"seconds to {verb}": took, f"processor seconds to {verb}": cpu_seconds(*pids) - used}
+    return {f"seconds to {verb}": took, f"CPU seconds to {verb}": cpu_seconds(*pids) - used}
 
 
 def backup_times(run: Run) -> None:
-    """the times of a backup and of a restore, also beside an older build"""
+    """the times of a backup and of a restore, also vs. an older build"""
     commands = random_strings(run)
 
     def there_and_back(program: str) -> Figures:
@@ -121,7 +121,7 @@ def scheduled_backup(cluster: Cluster) -> None:
 
 
 def undo(run: Run) -> None:
-    """after 1 % of the keys have changed: a flush that waits for its backup beside SAVE, and a scheduled backup without a census"""
+    """after 1 % of the keys have changed: a flush that waits for its backup vs. SAVE, and a scheduled backup without a key count"""
     rng = random.Random(4)
     with Servers() as servers:
         cluster = cluster_with(servers, run.servers.folder())
@@ -152,7 +152,7 @@ def undo(run: Run) -> None:
 
 
 def backup_series(run: Run) -> None:
-    """the time of a backup to a store that has those of a day, beside one to a store that has hardly any"""
+    """the time of a backup to a store that has those of a day, vs. one to a store that has hardly any"""
     rng = random.Random(5)
     with Servers() as servers:
         cluster = servers.cluster(3, {"backup.stores": f"day={run.servers.folder()} new={run.servers.folder()}"}, BINARY)

@@ -135,7 +135,7 @@ def speed(run: Run) -> None:
 
 
 def cache(run: Run) -> None:
-    """a keyspace with a size limit: its size under load, its hits beside those of Redis, and the speed of GET and SET"""
+    """a keyspace with a size limit: its size under load, its hits vs. those of Redis, and the speed of GET and SET"""
     for part in (partial(hits, run, run.options.keys), partial(three_nodes, run, run.options.keys), partial(speed, run)):
         part()
         run.servers.end_servers()

@@ -14,7 +14,7 @@ from ..run import Run
 
 
 def rank(run: Run) -> None:
-    """the processor time of ZRANK and ZRANGE among many members, above that of GET"""
+    """the CPU time of ZRANK and ZRANGE among many members, above that of GET"""
     node = run.servers.cluster(1).nodes[0]
     fill(node.client, "ZADD", "zset", run.options.keys)
     client = node.client_connection()
@@ -59,7 +59,7 @@ def drained(run: Run, push: str, pop: str, count: int) -> Cell:
         """The pops take turns with SET, because the speed of a machine changes within a minute."""
         cell = run.turns.alternate({"pop": lambda: {"rps": rate(node.client, pop, of_turn, 20)},
                                     "SET": lambda: {"rps": rate(node.client, "SET key xxx", of_turn, 20)}})
-        return [{"rate beside SET": value} for value in ratios(cell, "pop", "SET", "rps")]
+        return [{"rate vs. SET": value} for value in ratios(cell, "pop", "SET", "rps")]
     first = hundredth()
     rate(node.client, pop, count * 98 // 100, 20)
     last = hundredth()
@@ -68,13 +68,13 @@ def drained(run: Run, push: str, pop: str, count: int) -> Cell:
 
 
 def drain(run: Run) -> None:
-    """the last hundredth of a queue beside the first: ZPOPMIN of many members, and LPOP of ten times as many"""
+    """the last hundredth of a queue vs. the first: ZPOPMIN of many members, and LPOP of ten times as many"""
     run.cell("LPOP", lambda: drained(run, "RPUSH q xxx", "LPOP q", 10 * run.options.keys))
     run.cell("ZPOPMIN", lambda: drained(run, f"ZADD q {R} {R}{R}", "ZPOPMIN q", run.options.keys))
 
 
 def wake(run: Run) -> None:
-    """the time from a push to the reply of a blocked client, beside SET, on three nodes"""
+    """the time from a push to the reply of a blocked client, vs. SET, on three nodes"""
     cluster = run.servers.cluster()
     pushers, waiters, probes = ([node.client_connection() for node in cluster.nodes] for _ in range(3))
 

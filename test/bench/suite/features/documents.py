@@ -24,7 +24,7 @@ def text_of(document: object) -> str:
 
 
 def documents(run: Run) -> None:
-    """JSON.SET and JSON.GET of 1 KiB beside SET and GET, and NUMINCRBY in 1 MiB beside 4 KiB, on one node"""
+    """JSON.SET and JSON.GET of 1 KiB vs. SET and GET, and NUMINCRBY in 1 MiB vs. 4 KiB, on one node"""
     cluster = run.servers.cluster(1)
     target = target_of(cluster)
     text = text_of({"order": 1, "paid": True, "items": [item(i) for i in range(8)]})
@@ -58,7 +58,7 @@ def documents(run: Run) -> None:
 
 
 def bloom(run: Run) -> None:
-    """BF.ADD beside SADD, and the false hits of full filters beside the promised rate, on one node"""
+    """BF.ADD vs. SADD, and the false hits of full filters vs. the promised rate, on one node"""
     target, count = run.servers.cairn(1)[0], run.options.keys
     ask(target.port, "BF.RESERVE", "filter", 0.01, 10_000_000)
     run.race("pipeline 16", [(target, Load("BF.ADD", f"BF.ADD filter {R}", keys=BILLION)), (target, Load("SADD", f"SADD set {R}", keys=BILLION))],

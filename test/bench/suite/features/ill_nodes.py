@@ -82,7 +82,7 @@ def is_settled(cluster: Cluster) -> bool:
 
 
 def overloaded(run: Run) -> None:
-    """elections and warnings of a healthy cluster under load while busy loops overload all processors; --before runs at the same time"""
+    """elections and warnings of a healthy cluster under load while busy loops overload all CPUs; --before runs at the same time"""
     seconds = 60 * run.options.minutes
     clusters = {CAIRN: run.servers.cluster()}
     if run.options.before:

@@ -67,7 +67,7 @@ def local_indexes(run: Run) -> None:
     wait_quiet(target.pids, 2, 0.15)  # The work that the load has left would slow the GETs before the backfill.
     backfill(run, target.port, "large")
     large, small = ((target, Load(f"{count:,} documents", f"FT.SEARCH {name} @team:{{{R}}}", keys=count // HITS)) for name, count in sizes.items())
-    run.race(f"query with {HITS} hits beside GET", [large, (target, GET)], clients=1, figure="p50_ms")
+    run.race(f"query with {HITS} hits vs. GET", [large, (target, GET)], clients=1, figure="p50_ms")
     run.race(f"query with {HITS} hits by size", [large, small], clients=1, figure="p50_ms")
     create(target.port, "indexed")
     await_index(target.port, "indexed")
@@ -94,7 +94,7 @@ def indexes(run: Run) -> None:
 
 
 def json_indexes(run: Run) -> None:
-    """indexed writes and queries of JSON documents beside those of hashes"""
+    """indexed writes and queries of JSON documents vs. those of hashes"""
     def document(mail: str, team: str, age: object) -> str:
         return f'{{"mail":"{mail}","team":"{team}","age":{age},"name":"Ada","note":"{NOTE}"}}'
     target, count = run.servers.cairn(3, {"cluster.balance": False})[0], run.options.keys
@@ -111,7 +111,7 @@ def json_indexes(run: Run) -> None:
 
 
 def vectors(run: Run) -> None:
-    """exact KNN of vectors with a passage of text each: its hits and its processor time beside those of NumPy on one thread"""
+    """exact KNN of vectors with a passage of text each: its hits and its CPU time vs. those of NumPy on one thread"""
     os.environ["OPENBLAS_NUM_THREADS"] = "1"
     import numpy  # Only this section needs it.
 
@@ -141,7 +141,7 @@ def vectors(run: Run) -> None:
     words, port = [f"word{n}" for n in range(30)], target.port
     pipe(port, (["HSET", f"v:{n}", "v", vector.tobytes(), "text", " ".join(words[n % 20:][:10] * 15)] for n, vector in enumerate(stored)))
     for metric in ("COSINE", "L2", "IP"):
-        if not run.wants(f"{metric}: KNN beside NumPy"):
+        if not run.wants(f"{metric}: KNN vs. NumPy"):
             continue
         ask(port, "FT.CREATE", metric, "SCHEMA", "text", "TEXT", "v", "VECTOR", "FLAT", 6, "TYPE", "FLOAT32", "DIM", DIMENSIONS, "DISTANCE_METRIC", metric)
         await_index(port, metric)
@@ -151,6 +151,6 @@ def vectors(run: Run) -> None:
         run.record(f"{metric}: the first query", {"processor_ms": 1000 * (cpu_seconds(*target.pids) - before)})
         equal = sum(nearest(metric, point) == nearest_by_numpy(metric, point) for point in points[:COMPARED_QUERIES])
         expect(equal == COMPARED_QUERIES, f"{metric}: only {equal} of {COMPARED_QUERIES} queries have the hits of NumPy")
-        run.record(f"{metric}: hits beside NumPy's", {"equal_queries": equal, "queries": COMPARED_QUERIES})
+        run.record(f"{metric}: hits vs. NumPy's", {"equal_queries": equal, "queries": COMPARED_QUERIES})
         knn = functools.partial(processor_ms, target.pids, functools.partial(nearest, metric))
-        run.compare(f"{metric}: KNN beside NumPy", {"KNN": knn, "NumPy": scan})
+        run.compare(f"{metric}: KNN vs. NumPy", {"KNN": knn, "NumPy": scan})

@@ -60,14 +60,14 @@ def rates_of(run: Run, name: str) -> Cell:
 
 
 def rates(run: Run) -> None:
-    """the jobs a second of BullMQ and RQ after their first 15 s, beside the sharding `whole` and a Redis that syncs every write"""
+    """the jobs a second of BullMQ and RQ after their first 15 s, vs. the sharding `whole` and a Redis that syncs every write"""
     install_modules()
     for name in QUEUES:
         run.cell(name, lambda: rates_of(run, name))
 
 
 def costs(run: Run) -> None:
-    """what a job of BullMQ costs three nodes if its node forwards every command, beside a Redis that syncs every write"""
+    """what a job of BullMQ costs three nodes if its node forwards every command, vs. a Redis that syncs every write"""
     install_modules()
     counted: Cell = {}
 
@@ -94,7 +94,7 @@ def costs(run: Run) -> None:
         return turn
     redis = run.servers.redis(*DURABLE)
     sides = {side: forwarded(side, program) for side, program in run.programs.of(CAIRN, BEFORE).items()}
-    run.compare("processor time of a job", {**sides, "Redis": lambda: cost_of_job(redis.port, redis.pids)[1]})
+    run.compare("CPU time of a job", {**sides, "Redis": lambda: cost_of_job(redis.port, redis.pids)[1]})
     for side, rounds in counted.items():
         run.cell(f"{side}, for a job", {side: rounds}.copy)
 

@@ -94,7 +94,7 @@ def waits_beside(busy: Node, idle: Node, commands: list[Command]) -> Figures:
 
 
 def others_wait(run: Run) -> None:
-    """the longest GET of another client beside each of 22 commands and transactions with many members"""
+    """the longest GET of another client during each of 22 commands and transactions with many members"""
     busy, idle = (run.servers.cluster(1).nodes[0] for _ in range(2))
     found: dict[str, list[Figures]] = {}
     for _ in range(run.options.rounds):

@@ -154,7 +154,7 @@ def loop_turns(node: Node, keys: int, length: float) -> Figures:
 
 
 def many_tables(run: Run) -> None:
-    """the longest turn of the loop under writes with --keys of 1 KB in many ranges, beside a node with 16 small ones, and the start"""
+    """the longest turn of the loop under writes with --keys of 1 KB in many ranges, vs. a node with 16 small ones, and the start"""
     many = kept_node(run, "many", run.options.keys, {"cluster.balance": False, "cluster.ranges": run.options.ranges})
     few = run.servers.cluster(1, {"cluster.balance": False}).nodes[0]
     run.compare(f"{STEADY_WRITES:,} SETs a second", {f"{run.options.ranges:,} ranges": partial(loop_turns, many, run.options.keys, run.options.seconds),
@@ -167,7 +167,7 @@ def file_bytes_read(cluster: Cluster) -> int:
 
 
 def moves(run: Run) -> None:
-    """GET while a range of --mib moves, beside before, and the bytes that the nodes read for it"""
+    """GET while a range of --mib moves, vs. before, and the bytes that the nodes read for it"""
     settings = {"cluster.balance": False, "cluster.ranges": 1, "cluster.split_bytes": "1TiB"}
     cluster = run.servers.cluster(3, settings)
     first = cluster.nodes[0]

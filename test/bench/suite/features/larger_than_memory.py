@@ -130,7 +130,7 @@ def restart(node: Node, keys: int, prefix: Sequence[str] = ()) -> None:
 
 
 def cold(run: Run) -> None:
-    """GETs of values that are in no cache, beside warm ones, fio and RocksDB; --mib is the memory.budget"""
+    """GETs of values that are in no cache, vs. warm ones, fio and RocksDB; --mib is the memory.budget"""
     keys, length, folder = key_count(run), run.options.seconds, run.servers.folder()
     # The warm keys have a node of their own, because reading them would teach the other one that its page cache is of use.
     node, warm = (run.servers.cluster(1, {"memory.budget": f"{run.options.mib}MiB", "cluster.balance": False}).nodes[0] for _ in range(2))
@@ -155,12 +155,12 @@ def cold(run: Run) -> None:
         run.repeat(f"{CAIRN}, {name} at full speed", partial(uniform, options=options))
         steady = partial(uniform, rate=STEADY_READS, options=options)
         run.compare(f"{CAIRN}, {name} at {STEADY_READS:,} a second", {
-            f"beside {STEADY_WRITES:,} SETs": partial(only, tails[1:], partial(steady, writes=STEADY_WRITES)), "alone": partial(only, tails[1:], steady)})
+            f"during {STEADY_WRITES:,} SETs": partial(only, tails[1:], partial(steady, writes=STEADY_WRITES)), "alone": partial(only, tails[1:], steady)})
     if not shutil.which("db_bench"):
         run.programs.notes.append("RocksDB is left out: db_bench is not installed")
     elif run.wants(f"{CAIRN} and RocksDB"):
         db_bench(folder / "rocksdb", run, "--benchmarks=fillseq,waitforcompaction", "--disable_wal")
-        for name, writes in (("alone", 0), (f"beside {STEADY_WRITES:,} SETs", STEADY_WRITES)):
+        for name, writes in (("alone", 0), (f"during {STEADY_WRITES:,} SETs", STEADY_WRITES)):
             run.compare(f"{CAIRN} and RocksDB, {name}", {CAIRN: partial(only, tails, partial(uniform, writes=writes)),
                                                          "RocksDB": partial(rocksdb_reads, folder / "rocksdb", run, writes)})
 
@@ -209,7 +209,7 @@ def budget_steps(run: Run, servers: Servers, ranges: int) -> Figures:
 
 
 def memory_budget(run: Run) -> None:
-    """the peak of resident memory beside a memory.budget of --mib, while ten times as much is loaded, compacted, scanned, searched, saved and restored"""
+    """the peak of resident memory vs. a memory.budget of --mib, while ten times as much is loaded, compacted, scanned, searched, saved and restored"""
     def peaks(ranges: int) -> Figures:
         with Servers() as servers:
             return budget_steps(run, servers, ranges)

@@ -50,7 +50,7 @@ def delete_by_pattern(cluster: Cluster, keys: int) -> Figures:
     wait_quiet(pids)
     before = cpu_seconds(*pids)
     expect(ask(port, "EVAL", DELETE_BY_PATTERN, 0, "cache:*") == keys, "the script has missed keys")
-    return {"processor seconds": cpu_seconds(*pids) - before}
+    return {"CPU seconds": cpu_seconds(*pids) - before}
 
 
 def read_beside_scripts(cluster: Cluster) -> Figures:
@@ -68,10 +68,10 @@ def read_beside_scripts(cluster: Cluster) -> Figures:
 
 
 def long_scripts(run: Run) -> None:
-    """a script of 3,000 SPOPs beside other writes, a GET beside long scripts, and the cost of deleting by a pattern"""
+    """a script of 3,000 SPOPs during other writes, a GET during long scripts, and the cost of deleting by a pattern"""
     cluster = one_node(run)
-    run.compare("3,000 SPOPs", {"beside writes": partial(take_jobs, cluster, True), "alone": partial(take_jobs, cluster, False)})
-    run.repeat("GET beside a long script and a SCAN script", partial(read_beside_scripts, one_node(run)))
+    run.compare("3,000 SPOPs", {"during writes": partial(take_jobs, cluster, True), "alone": partial(take_jobs, cluster, False)})
+    run.repeat("GET during a long script and a SCAN script", partial(read_beside_scripts, one_node(run)))
     for ranges in (1, 4):
         cluster = one_node(run, ranges)
         run.compare(f"KEYS and DEL, {ranges} ranges", {f"{keys:,} keys": partial(delete_by_pattern, cluster, keys) for keys in (60_000, 6000)})

@@ -42,7 +42,7 @@ def deliveries(port: int, listeners: list[socket.socket]) -> Figures:
 
 
 def fanout(run: Run) -> None:
-    """deliveries to 1,000 subscribers on three nodes, beside one Redis, and with a subscriber that reads nothing"""
+    """deliveries to 1,000 subscribers on three nodes, vs. one Redis, and with a subscriber that reads nothing"""
     ports, redis = run.servers.cluster().ports(), run.servers.redis().port
     ours, theirs = subscribers(run, ports), subscribers(run, [redis])
 

@@ -108,7 +108,7 @@ def busiest_percent(cluster: Cluster, seconds: float) -> float:
 
 
 def idle_ranges(run: Run) -> None:
-    """processor time, memory and restart of three idle nodes with many ranges"""
+    """CPU time, memory and restart of three idle nodes with many ranges"""
     small = run.servers.cluster()
     time.sleep(5)  # Heartbeats slow down.
     base = status_mib(small.nodes[1].pid, "VmRSS")
@@ -149,7 +149,7 @@ def crossing(run: Run) -> None:
 
 
 def writes(run: Run) -> None:
-    """the processor time of a SET of 64 clients, after the default ranges have adapted to them for --seconds, beside 16 fixed ranges"""
+    """the CPU time of a SET of 64 clients, after the default ranges have adapted to them for --seconds, vs. 16 fixed ranges"""
     default, fixed = run.servers.cluster(3, DEFAULT_RANGES), run.servers.cluster(3, {"cluster.ranges": 16})
     with Servers() as warming:
         start_benchmarks(warming, default, 64, 300_000_000, SET.command)

@@ -24,7 +24,7 @@ def limiting(port: int, pipeline: int, count: int) -> Figures:
 
 
 def scripts(run: Run) -> None:
-    """the release of a lock and a rate limiter on one node, beside a Redis that syncs every write"""
+    """the release of a lock and a rate limiter on one node, vs. a Redis that syncs every write"""
     ports = {CAIRN: run.servers.cluster(1).ports()[0], "Redis": run.servers.redis(*DURABLE).port}
     for name, script in (("delete if mine", unlocking), ("rate limiter", limiting)):
         for pipeline, count in ((1, 20_000), (16, 80_000)):

@@ -14,7 +14,7 @@ PATTERNS = [*(f"~other{number}:*" for number in range(9)), "~key:*"]  # The keys
 
 
 def users(run: Run) -> None:
-    """GET and SET of a user with ten key patterns, beside `default` on the same node"""
+    """GET and SET of a user with ten key patterns, vs. `default` on the same node"""
     usual = run.servers.cairn(1)[0]
     ask(usual.port, "ACL", "SETUSER", "app", "on", ">bench", "+@all", *PATTERNS)
     loads.strings(usual.port)

@@ -112,7 +112,7 @@ def victoria_bytes(run: Run, named: dict[str, Series]) -> int:
 
 
 def files(run: Run) -> None:
-    """the bytes of SSTables, beside the data files of VictoriaMetrics"""
+    """the bytes of SSTables, vs. the data files of VictoriaMetrics"""
     named = {f"{name}_{i}": series for name, found in sets_of(run).items() for i, series in enumerate(found)}
     samples = sum(map(len, named.values()))
     run.compare(f"{samples:,} samples", {CAIRN: lambda: {"bytes a sample": sstable_bytes(run, named) / samples},
@@ -120,7 +120,7 @@ def files(run: Run) -> None:
 
 
 def add(run: Run) -> None:
-    """TS.ADD on 10,000 series beside SET, on one node"""
+    """TS.ADD on 10,000 series vs. SET, on one node"""
     target, keys = run.servers.cairn(1)[0], 10_000
     pipe(target.port, (["TS.CREATE", f"series:{i:012}", "DUPLICATE_POLICY", "LAST"] for i in range(keys)))
     run.race("pipeline 16", [(target, Load("TS.ADD", f"TS.ADD series:{R} * {R}", keys=keys)), (target, Load("SET", f"SET key:{R} {R}", keys=keys))],
@@ -146,7 +146,7 @@ def influx_with(run: Run, series: Series) -> Callable[[], float]:
 
 
 def average(run: Run) -> None:
-    """the average of many samples, beside InfluxDB"""
+    """the average of many samples, vs. InfluxDB"""
     series = {1_600_000_000_000 + 1000 * i: f"{50 + 20 * math.sin(i / 500) + i * 7919 % 13 / 10:.2f}" for i in range(run.options.keys)}
     mean = sum(map(float, series.values())) / len(series)
     influx, client = influx_with(run, series), run.servers.cluster(1).nodes[0].client_connection()
@@ -189,7 +189,7 @@ def send_all(port: int, path: str, senders: Requests) -> None:
 
 
 def remote_write(run: Run) -> None:
-    """remote write of many series to one node, beside Prometheus as the receiver, which does not wait for its disk"""
+    """remote write of many series to one node, vs. Prometheus as the receiver, which does not wait for its disk"""
     node = run.servers.cluster(1).nodes[0]
     peer = run.servers.ending.enter_context(Prometheus(run.servers.folder(), {}, ["--web.enable-remote-write-receiver"]))
 

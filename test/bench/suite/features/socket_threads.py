@@ -48,7 +48,7 @@ def measure(pid: int, port: int, command: str, seconds: float, clients: int, rat
 
 
 def socket_threads(run: Run) -> None:
-    """processor time of the loop and of the process at one rate, with one socket thread and with none"""
+    """CPU time of the loop and of the process at one rate, with one socket thread and with none"""
     certs = Certs(str(run.servers.folder()))
     sides: dict[str, tuple[dict[str, int], str | None]] = {ONE_THREAD: ({"runtime.socket_threads": 1}, None), NO_THREAD: ({}, None)}
     if BEFORE in run.programs.paths:

@@ -46,14 +46,14 @@ def piped(run: Run) -> Callable[[], Figures]:
 
 
 def import_strings(run: Run) -> None:
-    """the import of an RDB file with strings, beside `redis-cli --pipe` of the same SETs"""
+    """the import of an RDB file with strings, vs. `redis-cli --pipe` of the same SETs"""
     dump = dump_of(run, strings(run.options.keys))
     run.compare("strings", {"import": lambda: into_new_cluster(run.options.keys, lambda port: cairnd("import", f"--to=127.0.0.1:{port}", dump)),
                             "--pipe": piped(run)})
 
 
 def import_list(run: Run) -> None:
-    """the importer's peak of memory beside the size of one long list"""
+    """the importer's peak of memory vs. the size of one long list"""
     rng = random.Random(1)
     dump = dump_of(run, (("RPUSH", "list", *(rng.randbytes(1024) for _ in range(1024))) for _ in range(run.options.mib)))
     port = run.servers.cluster().ports()[0]
@@ -84,7 +84,7 @@ def catching_up(keys: int) -> Figures:
 
 
 def import_following(run: Run) -> None:
-    """the SETs that an import applies while it follows a running Redis, beside `redis-cli --pipe`"""
+    """the SETs that an import applies while it follows a running Redis, vs. `redis-cli --pipe`"""
     run.compare("strings", {"following": lambda: catching_up(run.options.keys), "--pipe": piped(run)})
 
 
@@ -93,7 +93,7 @@ def export(node: Node) -> None:
 
 
 def export_strings(run: Run) -> None:
-    """the time of an export, beside SAVE in a Redis with the same keys"""
+    """the time of an export, vs. SAVE in a Redis with the same keys"""
     node, redis = run.servers.cluster().nodes[0], run.servers.redis().port
     for port in redis, node.client:
         pipe(port, strings(run.options.keys, run.options.bytes))
@@ -101,7 +101,7 @@ def export_strings(run: Run) -> None:
 
 
 def export_wait(run: Run) -> None:
-    """the longest wait of a write during the cut of an export, beside that during a split"""
+    """the longest wait of a write during the snapshot of an export, vs. that during a split"""
     cluster = run.servers.cluster()
     node, places, numbers = cluster.nodes[0], itertools.cycle((-1, -4, -7, -10)), itertools.cycle(range(1000))
     pipe(node.client, strings(1000))

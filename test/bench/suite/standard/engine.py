@@ -24,7 +24,7 @@ WORKLOADS = {
     "readzipf": "gets by Zipf's law",
     "readzipf_tenth": "the same with a cache for a tenth",
     "readrandom_tenth": "gets, with a tenth in the cache and the rest in the page cache",
-    "readwhilewriting": "gets beside 50,000 puts a second",
+    "readwhilewriting": "gets during 50,000 puts a second",
     "readseq": "scans",
     "readreverse": "scans backwards",
     "seekrandom": "ten rows from a random key on",
@@ -47,7 +47,7 @@ def built_in() -> list[str]:
 
 
 def engine(run: Run) -> None:
-    """the storage engine beside RocksDB and LevelDB; three rounds, or as many as the time allows"""
+    """the storage engine vs. RocksDB and LevelDB; three rounds, or as many as the time allows"""
     workloads, engines = [name for name in WORKLOADS if run.wants(name)], built_in()
     run.programs.notes += [f"{side} is left out: cairn-bench was built without it" for name, side in ENGINES.items() if name not in engines]
     if not workloads:

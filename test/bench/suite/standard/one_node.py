@@ -46,11 +46,11 @@ def compare_all(run: Run, chosen: Sequence[Load], generators: Sequence[str]) -> 
 
 
 def one_node(run: Run) -> None:
-    """the common commands beside Redis and Valkey, under both load programs"""
+    """the common commands vs. Redis and Valkey, under both load programs"""
     compare_all(run, (loads.SET, loads.GET, *loads.COMMON, *loads.SORTED), GENERATORS)
 
 
 def more(run: Run) -> None:
-    """further commands beside Redis and Valkey, under cairn-client-load"""
+    """further commands vs. Redis and Valkey, under cairn-client-load"""
     run.turns.seconds *= 0.6
     compare_all(run, loads.MORE, (CLIENT_LOAD,))

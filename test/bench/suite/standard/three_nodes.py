@@ -23,7 +23,7 @@ def at_depth(side: str, pipeline: int) -> str:
 
 
 def cluster(run: Run) -> None:
-    """three nodes with all clients on one of them, also beside --before"""
+    """three nodes with all clients on one of them, also vs. --before"""
     targets = {side: run.servers.cairn(3, binary=program)[0] for side, program in run.programs.of(CAIRN, BEFORE).items()}
     for target in targets.values():
         loads.strings(target.port)
@@ -57,7 +57,7 @@ def adapted(run: Run, program: str) -> RedisTarget:
 
 
 def etcd(run: Run) -> None:
-    """three nodes beside three of etcd, after a minute of the same load"""
+    """three nodes vs. three of etcd, after a minute of the same load"""
     if ETCD not in run.programs.paths:
         return
     programs = run.programs.of(PACKAGE, CAIRN, BEFORE)
@@ -87,5 +87,5 @@ def forwarded_gets(run: Run) -> Cell:
 
 
 def forwarding(run: Run) -> None:
-    """the processor time of a forwarded GET, at pipeline 2,000 beside 16"""
+    """the CPU time of a forwarded GET, at pipeline 2,000 vs. 16"""
     run.cell(FORWARDED, lambda: forwarded_gets(run))

@@ -19,7 +19,7 @@ def has_ring(pid: int) -> bool:
 
 
 def uring(run: Run) -> None:
-    """nodes without io_uring, as in a container, beside nodes with it"""
+    """nodes without io_uring, as in a container, vs. nodes with it"""
     for nodes, chosen in ((1, (loads.SET, dataclasses.replace(loads.GET, pipelines=(16,)))), (3, (dataclasses.replace(loads.SET, pipelines=(16,)),))):
         run.servers.end_servers()
         targets = {CAIRN: run.servers.cairn(nodes)[0], NO_URING: run.servers.cairn(nodes, prefix=FORBID)[0]}

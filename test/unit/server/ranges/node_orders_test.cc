@@ -302,7 +302,7 @@ TEST_CASE("a decommission is refused where it cannot work, and else ends with th
   CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}).contains("add a node first"));
   CHECK(c.request({.kind = Ask::kDecommission, .node = {9}}).starts_with(kNoSuchThing));
   c.join("n4");
-  CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}, true).contains("gives away 1 copies"));
+  CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}, true).contains("hands over 1 replicas"));
   CHECK(!c.directory().nodes().at({2}).leaves());
   bool removed = false;
   c.nodes[1]->on_removed = [&] { removed = true; };

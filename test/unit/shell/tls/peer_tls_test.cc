@@ -118,16 +118,15 @@ TEST_CASE("a plain connection stays while its successor is refused, but none is 
   peers.send();
   peers.run_until([&] { return !peers.there.frames.empty(); });
   peers.here.step(PeerTls::kDial);
-  peers.run_until([&] { return peers.there.lines.contains("does not know the authority"); });
+  peers.run_until([&] { return peers.there.lines.contains("does not know the CA"); });
   peers.send();
   peers.run_until([&] { return peers.there.frames.size() == 2; });
   CHECK(peers.here.losses + peers.there.losses == 0);
   peers.here.transport.send({2}, Channel::kLink, "never");
   peers.run_until([&] {
-    return peers.here.lines.contains(
-        "is not reached with TLS: its certificate (CN=cairn-node) is from a foreign authority");
+    return peers.here.lines.contains("is not reached with TLS: its certificate (CN=cairn-node) is from an unknown CA");
   });
-  CHECK(peers.call().contains("foreign authority"));
+  CHECK(peers.call().contains("unknown CA"));
   CHECK(peers.there.frames.size() == 2);
 }
 

@@ -55,15 +55,15 @@ TEST_CASE("a bad set of files is refused with its cause") {
         good.ca},
        "needs a passphrase"},
       {{{"own.crt", "\x30\x82\x01"}, good.key, good.ca}, "may be DER"},
-      {{damaged, good.key, good.ca}, "own.crt is damaged in certificate 1"},
-      {{foreign.cert, foreign.key, good.ca}, "is from a foreign authority"},
+      {{damaged, good.key, good.ca}, "own.crt is corrupt in certificate 1"},
+      {{foreign.cert, foreign.key, good.ca}, "is from an unknown CA"},
       {authority.node(-9, -2), "has expired on"},
       {authority.node(2, 9), "is not valid before"},
       {authority.files({"cairn-node", {"db1"}, authority.days(-1, 1)}), "lacks the alternative name cairn-node"}};
   for (const auto& [files, cause] : cases)
     CHECK_THAT(fault_of(TlsContext::make(files, rules, authority.now)), Contains(cause));
   CHECK_THAT(fault_of(TlsContext::make(good, rules, authority.days(0, 101).ends)),
-             Contains("every authority in ca.crt has expired"));
+             Contains("every CA in ca.crt has expired"));
   CHECK_THAT(fault_of(read_pem_file("/no/such.crt")), Contains("/no/such.crt cannot be read: No such file"));
 }
 
@@ -117,7 +117,7 @@ TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and 
   const test::TestCertsFolder parent(authority.node());
   const std::filesystem::path place = parent.settings().dir;
   CertsFolder folder{place / "certs", place / "certs/../certs/ca.key", authority.now};
-  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("must lie outside"));
+  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("must be outside"));
   folder.ca_key = place / "first.key";
   CHECK_THAT(fault_of(folder.create_node({}, 100)), Contains("create-ca"));
   REQUIRE(folder.create_authority(1000));
@@ -132,7 +132,7 @@ TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and 
   for (const char* host : {"fd00::1", "db.example.com", "localhost", "127.0.0.1"})
     CHECK(certificate_names_host(node, host).value());
   folder.ca_key = place / "node.key";
-  CHECK_THAT(fault_of(folder.create_client("ada", 100)), Contains("is that of no authority"));
+  CHECK_THAT(fault_of(folder.create_client("ada", 100)), Contains("does not belong to any CA"));
   folder.ca_key = place / "second.key";
   REQUIRE(folder.create_authority(1000));
   CHECK(certificates_in(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);

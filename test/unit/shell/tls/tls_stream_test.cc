@@ -103,7 +103,7 @@ TEST_CASE("a bad certificate of the other side is refused with its reason") {
   const std::pair<TlsFileSet, const char*> cases[] = {
       {authority.node(-9, -2), "(CN=cairn-node) has expired on"},
       {authority.node(2, 9), "is not valid before"},
-      {foreign, "is from a foreign authority, CN=Cairn CA"},
+      {foreign, "is from an unknown CA, CN=Cairn CA"},
       {authority.files({"cairn-node", {}, authority.days(-1, 1)}),
        "is not that of a node: it lacks the name cairn-node"},
       {authority.files({std::string("admin\0.example", 14), {"cairn-node"}, authority.days(-1, 1)}), "has a zero byte"},

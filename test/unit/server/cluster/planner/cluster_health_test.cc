@@ -125,7 +125,7 @@ TEST_CASE("ranges with one copy are short of copies, however many nodes there ar
   CHECK(summary.short_of_copies == 7);
   CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 7}});
   REQUIRE(find(summary, "copies_missing"));
-  CHECK(find(summary, "copies_missing")->text == "7 of 7 ranges have fewer copies than the 3 that are wanted");
+  CHECK(find(summary, "copies_missing")->text == "7 of 7 ranges have fewer replicas than the 3 configured");
   REQUIRE(find(summary, "next_failure"));
   CHECK(find(summary, "next_failure")->text == "if node 1 (n1:6379) fails too, 7 ranges take no writes");
 }
@@ -208,7 +208,7 @@ TEST_CASE("damaged, lagging and full copies do not count") {
     CHECK(summary.short_of_copies == c.led_by({1}).size());
     REQUIRE(find(summary, "replica_lags"));
     CHECK(find(summary, "replica_lags")->text ==
-          "copies on node 2 (n2:6379) have lagged for 35 s, by up to 4000 entries");
+          "replicas on node 2 (n2:6379) have lagged for 35 s, by up to 4000 entries");
   }
   SECTION("on a full disk") {
     c.reports[{2}].has_room = false;
@@ -232,7 +232,7 @@ TEST_CASE("one full disk and another node down: writes are refused, and the mess
   REQUIRE(find(summary, "writes_refused"));
   CHECK(summary.failing());
   CHECK(find(summary, "writes_refused")->hint ==
-        "Start node 3 (n3:6379) again, or look at the network. Make room on the disk of node 2 (n2:6379).");
+        "Start node 3 (n3:6379) again, or check the network. Free up space on the disk of node 2 (n2:6379).");
 }
 
 TEST_CASE("nodes of a build that sends no reports are judged by what is known here") {
