@@ -56,7 +56,7 @@ namespace cairn::server {
 namespace {
 
 constexpr Duration kDrainLimit = 2 * kSecond;
-constexpr Duration kLoopWait = kMillisecond;  // docs/internals/decisions/log-writes.md
+constexpr Duration kLoopWait = kMillisecond;  // docs/design/storage.md#wal-writes
 constexpr Duration kFlushLimit = 1500 * kMillisecond;
 constexpr Duration kLoadingPatience = 500 * kMillisecond;
 constexpr Duration kLeaveLimit = 500 * kMillisecond;
@@ -465,7 +465,7 @@ class Daemon {
         Problem{.status = 503,
                 .detail = fmt::format("the node is loading its data: {} of {} MiB of the log in {} s",
                                       progress_.loaded_bytes() >> 20, progress_.total_bytes() >> 20, since / kSecond),
-                .hint = "It serves by itself when it is done. /livez says whether the process runs."}
+                .hint = "It starts serving automatically when it is done. /livez says whether the process runs."}
             .reply();
     reply.headers.emplace_back("Retry-After", "1");
     return reply;

@@ -57,7 +57,7 @@ const readAt = (subject, node) =>
 export const minority = {
   id: "minority",
   keyspaces: ["minority"],
-  reading: "internals/raft.md",
+  reading: "internals/consensus.md#raft",
   title: "A leader in the minority",
   expect:
     "A leader that is cut off still appends a write to its log, but it can never commit it, so its client gets no OK. " +
@@ -125,7 +125,7 @@ export const lostTail = {
         (dropped ? `, and node ${old} has dropped its log from entry ${dropped} on. ` : ". ") +
         (held
           ? "An acknowledged write is gone."
-          : "The leader had noticed the cut before the write came. Try it again."),
+          : "The leader had noticed the network partition before the write came. Try it again."),
     };
   },
 };
