@@ -15,6 +15,7 @@ namespace {
 
 constexpr unsigned kShardShift = 48;          // file numbers: shard in the top 16 bits
 constexpr uint64_t kSealAtLeast = 64u << 10;  // the memory budget never makes tables smaller than this
+constexpr uint64_t kUnsealedShare = 4;
 
 // DATA/shard-N -> N
 uint64_t shard_of(const std::string& dir) {
@@ -264,7 +265,9 @@ void StoreImpl::memtable_changed(int64_t delta, int64_t sealed) {
   if (slabs_->lacks() && !touching_slabs_) touch_slabs_ahead();
   if (sealing_posted_ || memtable_bytes_ <= options_.memtable_budget_bytes) return;
   const bool waiting = sealed_bytes_ > 0;
-  if (delta <= 0 && waiting) return;
+  // Under overload the sealed memtables alone exceed the budget. Sealing each new write would only add tiny runs.
+  const bool frees_little = memtable_bytes_ - sealed_bytes_ < options_.memtable_budget_bytes / kUnsealedShare;
+  if (waiting && (delta <= 0 || frees_little)) return;
   TabletImpl* largest = nullptr;
   for (const auto& [range, tablet] : tablets_) {
     if (largest == nullptr || tablet->flushable_bytes() > largest->flushable_bytes()) largest = tablet.get();

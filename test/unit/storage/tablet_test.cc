@@ -506,4 +506,18 @@ TEST_CASE("the largest memtable is written out when all together exceed their bu
   CHECK(f.store->memtable_bytes() < 300 << 10);
 }
 
+TEST_CASE("while flushes lag behind, the memory budget does not seal a memtable for each write") {
+  test::TabletFixture f;
+  f.options.memtable_bytes = f.options.memtable_budget_bytes = 4 << 20;
+  REQUIRE(f.open());
+  for (uint64_t index = 1; index <= 80; ++index) {
+    test::put(f.tablet(), index, std::to_string(index), std::string(100'000, 'v'));
+    while (f.machine.loop.run_one()) {
+    }
+  }
+  f.machine.settle();
+  CHECK(f.flush_events <= 5);
+  CHECK(f.store->memtable_bytes() <= f.options.memtable_budget_bytes);
+}
+
 }  // namespace cairn::storage
