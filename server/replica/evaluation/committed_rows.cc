@@ -9,7 +9,6 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kLargePagesAtOnce = 4;  // each may be a string of 32 MiB, or a whole hash
-constexpr uint64_t kRowsExpected = 64;   // of a page: memory is taken for at once
 
 std::string page_name(const storage::RowPage& page) {
   std::string name;
@@ -87,24 +86,33 @@ bool CommittedRows::scan_memory(const storage::RowPage& page, const RowVisit& vi
 }
 
 RowState CommittedRows::visit(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
-  if (fetched_ == nullptr || only_memory_) {
+  const PageRows* const fetched = fetched_ == nullptr || only_memory_ ? nullptr : fetched_->page(page);
+  if (fetched == nullptr) {
     if (visit_to_end(page, visit, end, [&](auto see) { return scan_memory(page, see); })) return RowState::kFound;
     return only_memory_ ? RowState::kNeedsRows : miss(page);
   }
   // The rows are collected first: a scan that breaks off for want of a block must not have visited anything.
-  PageRows memory;
-  memory.reserve(std::min(page.rows_max, kRowsExpected));
-  const auto collect = [&](std::string_view key, std::string_view value) {
-    memory.emplace_back(key, value);
+  size_t expected_bytes = 0;
+  for (const auto& [key, value] : *fetched) expected_bytes += key.size() + value.size() + 2 * sizeof(uint32_t);
+  std::string copies;
+  copies.reserve(std::min(expected_bytes, kPageFetchBytes));
+  const bool in_memory = scan_memory(page, [&](std::string_view key, std::string_view value) {
+    put_bytes(copies, key);
+    put_bytes(copies, value);
     return true;
-  };
-  const PageRows* rows = scan_memory(page, collect) ? &memory : fetched_->page(page);
-  if (rows == nullptr) return miss(page);
+  });
+  std::vector<std::pair<std::string_view, std::string_view>> rows;
+  rows.reserve(fetched->size());
+  if (!in_memory) rows.assign(fetched->begin(), fetched->end());
+  for (Decoder in(copies); in_memory && !in.at_end();) {
+    const std::string_view key = in.bytes();
+    rows.emplace_back(key, in.bytes());
+  }
   uint64_t bytes = 0;
-  for (const auto& [key, value] : *rows) bytes += key.size() + value.size();
-  end.complete = !page.full(rows->size(), bytes);
-  end.reached = end.complete ? "" : rows->back().first;
-  (void)std::all_of(rows->begin(), rows->end(), [&](const auto& row) { return visit(row.first, row.second); });
+  for (const auto& [key, value] : rows) bytes += key.size() + value.size();
+  end.complete = !page.full(rows.size(), bytes);
+  end.reached = end.complete ? "" : rows.back().first;
+  (void)std::ranges::all_of(rows, [&](const auto& row) { return visit(row.first, row.second); });
   return RowState::kFound;
 }
 
