@@ -4,8 +4,6 @@
 #include <cstdio>
 #include <utility>
 
-#include "base/checksum.h"
-
 namespace cairn::storage {
 namespace {
 constexpr uint64_t kOutputSliceBytes = 256u << 10;
@@ -16,28 +14,6 @@ std::string sstable_path(const std::string& dir, uint64_t number) {
   char name[32];
   std::snprintf(name, sizeof name, "%016llx.sst", static_cast<unsigned long long>(number));
   return join_path(dir, name);
-}
-
-OlderRuns::OlderRuns(std::shared_ptr<const Version> version, uint64_t run)
-    : version_(std::move(version)), runs_(version_->runs_of(is_block_run(run) ? Family::kBlocks : Family::kPlain)) {
-  while (!runs_.empty() && runs_.front().number >= run) runs_ = runs_.subspan(1);
-}
-
-bool OlderRuns::may_hold(std::string_view key) const {
-  const uint64_t hash = hash64(key);
-  for (const Run& run : runs_) {
-    if (table_for(run, key).may_contain(hash)) return true;
-  }
-  return false;
-}
-
-bool OlderRuns::may_hold_prefix(std::string_view prefix) const {
-  for (const Run& run : runs_) {
-    const auto& infos = run.infos;
-    const auto it = std::ranges::lower_bound(infos, prefix, {}, &SstableInfo::largest);
-    if (it != infos.end() && (it->smallest <= prefix || it->smallest.starts_with(prefix))) return true;
-  }
-  return false;
 }
 
 OutputJob::OutputJob(OutputPlan plan, std::unique_ptr<RowCursor> source)
@@ -74,6 +50,7 @@ bool OutputJob::step() {
 Result<void> OutputJob::work() {
   switch (phase_) {
     case Phase::kStart:
+      prefixes_ = std::exchange(plan_.list_prefixes, nullptr)();
       note_deleted();
       at_ = source_->seek({});
       phase_ = Phase::kRows;
@@ -89,27 +66,40 @@ Result<void> OutputJob::work() {
 void OutputJob::note_deleted() {
   const auto version = std::move(plan_.version);  // inputs may go as soon as nobody else reads them
   if (version == nullptr) return;
-  size_t count = plan_.prefixes.size();
+  size_t count = prefixes_.size();
   for (const Run& run : version->runs) {
     for (const auto& table : run.tables) count += table->prefixes().size();
   }
   if (count > kDeletedMax) return;
   deleted_.emplace();
   const auto add = [&](const PrefixTombstone& t) { deleted_->add(t.prefix, t.sequence, t.time_ms); };
-  std::ranges::for_each(plan_.prefixes, add);
+  std::ranges::for_each(prefixes_, add);
   for (const Run& run : version->runs) {
     for (const auto& table : run.tables) std::ranges::for_each(table->prefixes().list(), add);
   }
 }
 
+bool OutputJob::has_unjudged_prefix() const {
+  if (needed_.size() == prefixes_.size()) return false;
+  return at_ == CursorState::kRow ? prefixes_[needed_.size()].prefix <= source_->row().key : at_ == CursorState::kEnd;
+}
+
 Result<void> OutputJob::write_rows() {
-  for (uint64_t bytes = 0; at_ == CursorState::kRow && bytes < kOutputSliceBytes && !rest_;) {
+  for (uint64_t bytes = 0; bytes < kOutputSliceBytes && !rest_;) {
+    if (has_unjudged_prefix()) {
+      const std::string& prefix = prefixes_[needed_.size()].prefix;
+      needed_.push_back(!plan_.older || plan_.older->may_hold_prefix(prefix));
+      const uint64_t read = plan_.older ? plan_.older->bytes_read() : 0;
+      bytes += prefix.size() + 32 + read - std::exchange(older_bytes_read_, read);
+      continue;
+    }
+    if (at_ != CursorState::kRow) break;
     bytes += source_->row().key.size() + source_->row().value.size() + 32;
     CAIRN_TRY_VOID(write_row(source_->row()));
     if (!rest_) at_ = source_->next();
   }
   if (rest_) return end_rows();
-  if (at_ == CursorState::kRow) return {};
+  if (at_ == CursorState::kRow || has_unjudged_prefix()) return {};
   if (at_ != CursorState::kEnd) {
     source_failed_ = true;
     return Error(source_->error());
@@ -143,7 +133,8 @@ Result<void> OutputJob::write_row(Row row) {
       row.value = {};
     }
   }
-  if (row.kind == OpKind::kDelete && plan_.older && !plan_.older->may_hold(row.key)) return {};
+  if (row.kind == OpKind::kDelete && !plan_.keeps_deleted_rows && plan_.older && !plan_.older->may_hold(row.key))
+    return {};
   if (!writer_) CAIRN_TRY_VOID(open_writer());
   last_key_ = row.key;
   const bool numbered = row.sequence != kNoSequence;
@@ -154,8 +145,8 @@ Result<void> OutputJob::write_row(Row row) {
 
 // The outermost deleted prefix above the key, or the key itself, if it lies behind everything that was written.
 std::optional<std::string> OutputJob::cut_before(std::string_view key) const {
-  for (size_t i = next_prefix_; i < plan_.prefixes.size() && plan_.prefixes[i].prefix <= key; ++i) {
-    const std::string& prefix = plan_.prefixes[i].prefix;
+  for (size_t i = next_prefix_; i < prefixes_.size() && prefixes_[i].prefix <= key; ++i) {
+    const std::string& prefix = prefixes_[i].prefix;
     if (key.starts_with(prefix)) return prefix > last_key_ ? std::optional(prefix) : std::nullopt;
   }
   return std::string(key);
@@ -163,10 +154,10 @@ std::optional<std::string> OutputJob::cut_before(std::string_view key) const {
 
 // Those below a key, or all.
 Result<void> OutputJob::put_prefixes(std::string_view before) {
-  for (; next_prefix_ < plan_.prefixes.size(); ++next_prefix_) {
-    const PrefixTombstone& tombstone = plan_.prefixes[next_prefix_];
+  for (; next_prefix_ < prefixes_.size(); ++next_prefix_) {
+    const PrefixTombstone& tombstone = prefixes_[next_prefix_];
     if (!before.empty() && tombstone.prefix >= before) break;
-    if (plan_.older && !plan_.older->may_hold_prefix(tombstone.prefix)) continue;
+    if (!needed_.at(next_prefix_)) continue;
     if (!writer_) CAIRN_TRY_VOID(open_writer());
     writer_->add_prefix_tombstone(tombstone);
   }
@@ -174,6 +165,9 @@ Result<void> OutputJob::put_prefixes(std::string_view before) {
 }
 
 Result<void> OutputJob::end_rows() {
+  prefixes_.clear();  // Here, because the job may be destroyed on the event loop.
+  deleted_.reset();
+  plan_.older.reset();  // Its tables may go as soon as nobody else reads them.
   if (writer_) CAIRN_TRY_VOID(close_writer());
   if (!numbers_.empty()) CAIRN_TRY_VOID(plan_.fs->sync_dir(plan_.dir));
   phase_ = numbers_.empty() ? Phase::kDone : Phase::kCheck;

@@ -14,22 +14,10 @@
 #include "storage/rows/row.h"
 #include "storage/sstable/sstable.h"
 #include "storage/version/newer_runs.h"
+#include "storage/version/older_runs.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {
-
-// The runs of a version below those that a compaction writes. Thread safety: any thread.
-class OlderRuns {
- public:
-  // The runs below `run`, of its family.
-  OlderRuns(std::shared_ptr<const Version> version, uint64_t run);
-  bool may_hold(std::string_view key) const;            // a row of this key: ranges and filters tell
-  bool may_hold_prefix(std::string_view prefix) const;  // a row that starts with it: ranges tell
-
- private:
-  std::shared_ptr<const Version> version_;
-  std::span<const Run> runs_;
-};
 
 // May a row do without its sequence in a file that is written now? A row's sequence is only ever compared with those of
 // deleted prefixes: runs say which version of a key is newer, and files which of them a clear has taken. A prefix that
@@ -52,9 +40,11 @@ struct OutputPlan {
   uint32_t level = 0;
   // Deletions whose keys they cannot have are dropped; none: all are kept.
   std::optional<OlderRuns> older;
-  std::optional<NewerRuns> newer;         // rows that they hide are dropped
-  uint64_t now_ms = 0;                    // rows that expired up to it become deletions; 0: none do
-  std::vector<PrefixTombstone> prefixes;  // sorted
+  bool keeps_deleted_rows = false;  // Only deleted prefixes are dropped so.
+  std::optional<NewerRuns> newer;   // rows that they hide are dropped
+  uint64_t now_ms = 0;              // rows that expired up to it become deletions; 0: none do
+  // Returns the deleted prefixes, sorted. There may be many, so the job calls it on its own thread.
+  std::function<std::vector<PrefixTombstone>()> list_prefixes;
   // All that the tablet has in files; rows lose the sequences that they do not need there. Null: they keep them.
   std::shared_ptr<const Version> version;
   SequenceRange sequences;  // of the files that rows without a sequence come from
@@ -92,6 +82,7 @@ class OutputJob {
   uint64_t bytes_written() const { return bytes_written_; }
   uint64_t expired_bytes() const { return expired_bytes_; }  // keys and values of the rows that it found dead
   uint64_t bytes_so_far() const { return bytes_written_ + (writer_ ? writer_->bytes() : 0); }
+  uint64_t older_bytes_read() const { return older_bytes_read_; }
   TempBytes take_temp() { return std::move(plan_.temp); }  // goes with what take() gives
   // With `one_table`: the first key that was not worked on. None: all were.
   const std::optional<std::string>& rest() const { return rest_; }
@@ -101,6 +92,7 @@ class OutputJob {
   Result<void> work();
   void note_deleted();
   Result<void> write_rows();
+  bool has_unjudged_prefix() const;
   Result<void> write_row(Row row);
   std::optional<std::string> cut_before(std::string_view key) const;
   Result<void> put_prefixes(std::string_view before);
@@ -116,6 +108,9 @@ class OutputJob {
   CursorState at_ = CursorState::kEnd;
   std::unique_ptr<SstableWriter> writer_;
   std::string last_key_;  // in the writer
+  std::vector<PrefixTombstone> prefixes_;
+  // Which of them an older run needs. Invariant: all up to a row's key are judged before that row is written.
+  std::vector<bool> needed_;
   size_t next_prefix_ = 0;
   std::optional<PrefixTombstones> deleted_;  // see sequence_may_go(); none: rows keep their sequences
   std::optional<std::string> rest_;
@@ -130,7 +125,7 @@ class OutputJob {
   std::string check_key_;
   std::vector<KeptBlock> kept_;
   uint64_t kept_bytes_ = 0;
-  uint64_t bytes_written_ = 0;
+  uint64_t bytes_written_ = 0, older_bytes_read_ = 0;
   uint64_t expired_bytes_ = 0;
   std::optional<Error> error_;
   bool source_failed_ = false;

@@ -50,7 +50,7 @@ class Memtable {
   void remove_prefix(std::string_view prefix, uint64_t sequence, uint64_t time_ms) {
     ++deletions_;
     prefixes_.add(prefix, sequence, time_ms);
-    prefix_bytes_ += prefix.size() + 96;
+    prefix_bytes_ += prefix.size() + PrefixTombstones::kEntryBytes;
   }
 
   // The row's entry, a tombstone included, whether or not a deleted prefix covers it; null = no entry.
@@ -138,6 +138,7 @@ class MemtableCursor final : public TwoWayCursor {
     for (ptrdiff_t i = 1; i < std::min(kPrefetchAhead, at_.end - at_.at); ++i) prefetch(at_.at[i]);
     return load();
   }
+  CursorState skip_to(std::string_view lower) { return seek(lower); }
   CursorState seek_back(std::string_view upper) override {
     back_ = true;
     at_ = table_.last_below(upper);

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/bytes.h"
 #include "base/codec.h"
 #include "storage/rows/key_head.h"
 #include "storage/sstable/tags.h"
@@ -81,6 +82,19 @@ Result<std::shared_ptr<const Block>> Block::unpack(const StoredBlock& stored, Bl
   if (!block->lay_out(raw, stored.raw_bytes)) return corrupt(path, "malformed data block");
   if (stamp) block->stamp(*stamp);
   return std::shared_ptr<const Block>(std::move(block));
+}
+
+std::shared_ptr<const Block> Block::unpack_start(const StoredBlock& stored, uint64_t value_bytes,
+                                                 const std::optional<RowStamp>& stamp) {
+  constexpr uint32_t kStartBytes = 320;  // They hold the columns, a usual key and the start of a value.
+  constexpr size_t kValueLengthAt = kHeaderBytes - sizeof(uint32_t);
+  if (value_bytes >= kStartBytes || stored.raw_bytes <= kStartBytes) return nullptr;
+  std::string raw = unfilled_string(kStartBytes);
+  if (!unpack_first_bytes(stored.compression, stored.payload, raw.data(), kStartBytes)) return nullptr;
+  const uint32_t cut = stored.raw_bytes - kStartBytes, length = get_fixed<uint32_t>(raw.data() + kValueLengthAt);
+  if (get_fixed<uint32_t>(raw.data()) != 1 || length < cut + value_bytes) return nullptr;
+  write_fixed(raw.data() + kValueLengthAt, length - cut);
+  return parse(std::move(raw), {}, stamp).value_or(nullptr);
 }
 
 std::shared_ptr<const Block> Block::copy(BlockMemory& memory) const {

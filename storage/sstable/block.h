@@ -135,6 +135,10 @@ class alignas(kBlockAlignment) Block : public BlockRows, public std::enable_shar
   static Result<std::shared_ptr<const Block>> unpack(const StoredBlock& stored, BlockMemory& memory,
                                                      const std::string& path,
                                                      const std::optional<RowStamp>& stamp = {});
+  // Unpacks only the start of a block with a single row. Its value is cut, but keeps at least `value_bytes`. Null: this
+  // block has to be unpacked whole.
+  static std::shared_ptr<const Block> unpack_start(const StoredBlock& stored, uint64_t value_bytes,
+                                                   const std::optional<RowStamp>& stamp);
   std::shared_ptr<const Block> copy(BlockMemory& memory) const;
   size_t bytes() const { return kHeadBytes + raw_.size(); }
   std::string_view raw() const { return raw_; }

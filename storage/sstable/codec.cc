@@ -42,7 +42,7 @@ ZSTD_DCtx& unpacker() {
 
 size_t pack_lz4(std::string_view raw, std::string& out) {
   const int bound = LZ4_compressBound(static_cast<int>(raw.size()));
-  out.resize(static_cast<size_t>(bound));
+  out.resize_and_overwrite(static_cast<size_t>(bound), [bound](char*, size_t) { return bound; });
   return static_cast<size_t>(LZ4_compress_default(raw.data(), out.data(), static_cast<int>(raw.size()), bound));
 }
 
@@ -91,6 +91,13 @@ bool unpack(Compression compression, std::string_view packed, char* out, uint32_
       return ZSTD_decompressDCtx(&unpacker(), out, raw_bytes, packed.data(), packed.size()) == raw_bytes;
   }
   return false;
+}
+
+bool unpack_first_bytes(Compression compression, std::string_view packed, char* out, uint32_t bytes) {
+  if (compression == Compression::kNone) return packed.copy(out, bytes) == bytes;
+  const int wanted = static_cast<int>(bytes);
+  return compression == Compression::kLz4 &&
+         LZ4_decompress_safe_partial(packed.data(), out, static_cast<int>(packed.size()), wanted, wanted) == wanted;
 }
 
 uint64_t claimed_bytes(std::string_view packed) {

@@ -19,5 +19,7 @@ bool may_unpack(Compression compression, std::string_view packed, uint64_t raw_b
 bool unpack(Compression compression, std::string_view packed, char* out, uint32_t raw_bytes);
 // As a packed block of zstd says by itself; 0: it says nothing.
 uint64_t claimed_bytes(std::string_view packed);
+// Unpacks only the first `bytes`. False: the block is malformed or shorter, or its codec cannot stop early.
+bool unpack_first_bytes(Compression compression, std::string_view packed, char* out, uint32_t bytes);
 
 }  // namespace cairn::storage

@@ -30,6 +30,8 @@ enum Property : uint64_t {
   kMaxExpiry,
   kSketch,
   kDenseTombstones,
+  kFiltersGroups,
+  kLargeRows,
 };
 
 void put_number(std::string& out, Property tag, uint64_t value) {
@@ -161,6 +163,8 @@ std::string encode_properties(const TableProperties& p) {
   }
   if (p.info.dense_tombstones > 0) put_number(out, kDenseTombstones, p.info.dense_tombstones);
   if (!p.sketch.empty()) put_text(out, kSketch, p.sketch);
+  if (p.filters_groups) put_number(out, kFiltersGroups, 1);
+  if (!p.large_rows.empty()) put_text(out, kLargeRows, p.large_rows);
   return out;
 }
 
@@ -199,6 +203,8 @@ Result<TableProperties> parse_properties(std::string_view bytes, const std::stri
       case kMaxExpiry: p.info.max_expiry_ms = value.varint(); break;
       case kSketch: p.sketch = field; break;
       case kDenseTombstones: p.info.dense_tombstones = value.varint(); break;
+      case kFiltersGroups: p.filters_groups = value.varint() == 1; break;
+      case kLargeRows: p.large_rows = field; break;
       default: break;
     }
     if (!value.ok()) return corrupt(path, "malformed property " + std::to_string(tag));

@@ -69,7 +69,13 @@ struct TableProperties {
   uint32_t blocks = 0;
   BlockHandle filter;
   BlockHandle prefix_tombstones;
-  std::string sketch;  // of the keys (key_sketch.h); empty: a small table, or one of an earlier writer
+  std::string sketch;           // of the keys (key_sketch.h); empty: a small table, or one of an earlier writer
+  bool filters_groups = false;  // The filter also has the group of each row (RowGroup).
+  std::string large_rows;       // One bit for each block; see Sstable::is_large_row(). Missing bits are 0.
+
+  bool is_large_row(uint32_t block) const {
+    return block / 8 < large_rows.size() && (static_cast<uint8_t>(large_rows[block / 8]) >> (block % 8) & 1) != 0;
+  }
 };
 std::string encode_properties(const TableProperties& properties);
 Result<TableProperties> parse_properties(std::string_view bytes, const std::string& path);

@@ -104,7 +104,7 @@ Result<void> Sstable::load(FilterAtOpen filter) {
     CAIRN_TRY(const std::string list, read_meta(properties_.prefix_tombstones));
     CAIRN_TRY(prefixes_, parse_prefix_tombstones(list, path_));
   }
-  index_bytes_ = static_cast<int64_t>(index_.memory_bytes());
+  index_bytes_ = static_cast<int64_t>(index_.memory_bytes() + properties_.large_rows.size() + prefixes_.memory_bytes());
   cache_->add_index_bytes(index_bytes_);
   return {};
 }

@@ -11,6 +11,7 @@
 #include "storage/io/cached_reader.h"
 #include "storage/io/paced_deleter.h"
 #include "storage/io/table_cache.h"
+#include "storage/rows/row_family.h"
 #include "storage/sstable/block.h"
 #include "storage/sstable/filter.h"
 #include "storage/sstable/format.h"
@@ -93,11 +94,18 @@ class Sstable {
   std::shared_ptr<const File> file_if_open() const { return file_.if_open(); }
   // The file for reads that bypass the page cache. Null: it cannot be had without waiting, or without closing another.
   std::shared_ptr<const File> direct_file() const;
+  // None: the caller would have to wait for the device.
+  Result<std::optional<size_t>> read_cached(CachedReader& cached, uint64_t offset, std::span<char> out) const;
   BlockHandle handle(uint32_t ordinal) const { return index_.handle(ordinal); }
   std::string separator(uint32_t ordinal) const { return index_.separator(ordinal); }
+  // True: the block has a single row, which is no deletion, and its separator is the key of that row.
+  bool is_large_row(uint32_t ordinal) const { return properties_.is_large_row(ordinal); }
   Result<StoredBlock> check(uint32_t ordinal, std::string_view stored) const;
   Result<std::shared_ptr<const Block>> unpack(const StoredBlock& block, BlockMemory& memory) const;
   Result<const BlockRows*> unpack(const StoredBlock& block, PointReader& reader) const;
+  std::shared_ptr<const Block> unpack_start(const StoredBlock& block, uint64_t value_bytes) const {
+    return Block::unpack_start(block, value_bytes, stamp_);
+  }
 
  private:
   Sstable(FileSystem& fs, std::string path, uint64_t number, OpenMode mode, std::shared_ptr<TableCache> cache)
@@ -105,7 +113,6 @@ class Sstable {
   static const std::shared_ptr<const Filter>& no_filter();
   Result<void> load(FilterAtOpen filter);
   Result<size_t> read_at(uint64_t offset, std::span<char> out) const;
-  Result<std::optional<size_t>> read_cached(CachedReader& cached, uint64_t offset, std::span<char> out) const;
   Error cut_off(const BlockHandle& handle) const;
   Result<std::string> read_meta(const BlockHandle& handle) const;
   Result<std::shared_ptr<const Block>> unpack(uint32_t ordinal, std::string_view stored) const;
@@ -144,6 +151,9 @@ struct SstableWriterOptions {
   // Unless this is 0, it replaces `block_bytes`: a block is closed when it will take about so much in the file, judged
   // by the blocks before it. Its raw size stays within four times that.
   uint32_t stored_block_bytes = 0;
+  // Groups enter the filter. A row of a group whose value is above twice `block_bytes` gets a block of its own, so that
+  // its neighbours can be read without it.
+  RowGroup group = nullptr;
 };
 
 // Writes one file, rows in key order. Thread safety: one thread at a time. After an error the file is
@@ -170,6 +180,7 @@ class SstableWriter {
         close_at_(options.stored_block_bytes != 0 ? options.stored_block_bytes : options.block_bytes) {}
   Result<BlockHandle> write_block(std::string_view raw, Compression compression);
   Result<void> close_block();
+  bool note_group(std::string_view key);  // False: the row has none.
   void follow_compression(uint64_t raw_bytes, uint64_t stored_bytes);
   void add_to_index(std::string_view next_key);
   Result<void> drain(size_t keep_below);
@@ -189,7 +200,8 @@ class SstableWriter {
   IndexBuilder index_;
   uint64_t block_rows_ = 0, block_tombstones_ = 0;  // of block_
   uint32_t unindexed_ = 0;  // stored size of the last block, until the first key of the next one is known
-  std::vector<uint64_t> hashes_;
+  std::vector<uint64_t> hashes_, group_hashes_;
+  std::string group_;  // The last one.
   std::vector<PrefixTombstone> prefixes_;
 };
 

@@ -27,7 +27,23 @@ void SstableWriter::cover(const SequenceRange& sequences, uint64_t time_ms) {
   info.max_time_ms = std::max(info.max_time_ms, time_ms);
 }
 
+bool SstableWriter::note_group(std::string_view key) {
+  if (!group_.empty() && key.starts_with(group_)) return true;
+  const std::string_view group = options_.group != nullptr ? options_.group(key) : std::string_view();
+  if (group.empty()) return false;
+  group_ = group;
+  if (group.size() < key.size()) group_hashes_.push_back(hash64(group));
+  return true;
+}
+
 Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences) {
+  const bool is_large = note_group(row.key) && row.value.size() > size_t{2} * options_.block_bytes;
+  if (is_large) {
+    if (!block_.empty()) CAIRN_TRY_VOID(close_block());
+    std::string& bits = properties_.large_rows;
+    bits.resize(properties_.blocks / 8 + 1);
+    bits.back() = static_cast<char>(bits.back() | 1 << (properties_.blocks % 8));
+  }
   SstableInfo& info = properties_.info;
   if (info.entries == 0) info.smallest = row.key;
   cover(sequences, row.time_ms);
@@ -47,7 +63,7 @@ Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences) 
   ++block_rows_;
   hashes_.push_back(hash64(row.key));
   block_.add(row, hashes_.back());
-  if (block_.raw_bytes() >= close_at_) return close_block();
+  if (is_large || block_.raw_bytes() >= close_at_) return close_block();
   return {};
 }
 
@@ -73,7 +89,9 @@ void SstableWriter::follow_compression(uint64_t raw_bytes, uint64_t stored_bytes
 }
 
 void SstableWriter::add_to_index(std::string_view next_key) {
-  if (unindexed_ != 0) index_.add(properties_.info.largest, next_key, std::exchange(unindexed_, 0));
+  if (unindexed_ == 0) return;
+  if (properties_.is_large_row(properties_.blocks - 1)) next_key = {};  // That makes its key the separator.
+  index_.add(properties_.info.largest, next_key, std::exchange(unindexed_, 0));
 }
 
 Result<BlockHandle> SstableWriter::write_block(std::string_view raw, Compression compression) {
@@ -110,14 +128,16 @@ Result<TableProperties> SstableWriter::finish(uint64_t run, uint32_t level) {
   if (!prefixes_.empty()) {
     CAIRN_TRY(properties_.prefix_tombstones, write_block(encode_prefix_tombstones(prefixes_), options_.compression));
   }
-  const std::string filter = build_filter(options_.filter, hashes_, options_.filter_bits_per_key);
-  if (!filter.empty()) {
-    CAIRN_TRY(properties_.filter, write_block(filter, Compression::kNone));
-  }
   if (info.entries >= KeySketch::kRowsMin) {
     KeySketch sketch;
     for (const uint64_t hash : hashes_) sketch.add(hash);
     properties_.sketch = sketch.bytes();
+  }
+  properties_.filters_groups = options_.group != nullptr;
+  hashes_.insert(hashes_.end(), group_hashes_.begin(), group_hashes_.end());
+  const std::string filter = build_filter(options_.filter, hashes_, options_.filter_bits_per_key);
+  if (!filter.empty()) {
+    CAIRN_TRY(properties_.filter, write_block(filter, Compression::kNone));
   }
   Footer footer;
   footer.seed = number_;

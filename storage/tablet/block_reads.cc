@@ -11,8 +11,9 @@ std::span<char> BlockReads::Way::aligned_in(std::string& buffer) const {
   return {static_cast<char*>(std::align(alignment, bytes, first, space)), bytes};
 }
 
-BlockReads::Way BlockReads::way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics) {
-  Way way{policy_.reads_directly() ? table.direct_file() : nullptr, &direct_};
+BlockReads::Way BlockReads::way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics,
+                                   bool probed) {
+  Way way{!probed && policy_.reads_directly() ? table.direct_file() : nullptr, &direct_};
   if (way.file) {
     metrics.direct_reads.add_owned();
   } else {

@@ -45,7 +45,8 @@ class BlockReads {
 
   BlocksAhead* lend(BlocksAhead* blocks) { return std::exchange(lent_ahead_, blocks); }
 
-  Way way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics);
+  // `probed`: a probe has already made the kernel read the block, so a direct read would be a second one.
+  Way way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics, bool probed = false);
   BlockReadAhead& ahead() { return ahead_; }
 
  private:

@@ -39,7 +39,9 @@ class RowScan {
     if (!cursor_) {
       RowPage plain;
       plain.written_from_ms = kNoBlocks;
-      cursor_ = merge_view(view_, source_, plain);
+      cursor_ = merge_view(view_, source_, plain, [this](std::string_view key) {
+        return !classify_(key, {}).counted && (has_weight == nullptr || !has_weight(key));
+      });
       at_ = cursor_->seek(first_key_);
     }
     for (size_t n = 0;

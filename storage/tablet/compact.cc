@@ -59,6 +59,18 @@ class CompactionCursor final : public RowCursor {
   std::unique_ptr<MergeCursor> merge_;
 };
 
+// The prefixes below `from` are left out, because an earlier output has them.
+std::vector<PrefixTombstone> merge_prefixes(const Tables& inputs, std::string_view from) {
+  PrefixTombstones prefixes;
+  for (const auto& [info, table] : inputs) {
+    for (const PrefixTombstone& deleted : table->prefixes().list()) {
+      if (deleted.prefix >= from && concerns(info, deleted.prefix))
+        prefixes.add(deleted.prefix, deleted.sequence, deleted.time_ms);
+    }
+  }
+  return prefixes.list();
+}
+
 // A table stays until its last row has left it, so an incremental compaction may write one of each run a second time.
 uint64_t held_by_chain(const Version& version, const CompactionPlan& plan) {
   uint64_t bytes = 0;
@@ -208,7 +220,7 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
     if (weak.expired()) return {};
     const bool more = job->step();
     claim->set(more ? bytes_out - std::min(bytes_out, job->bytes_so_far()) : 0);
-    const uint64_t now = std::max(moved, source->bytes_read() + job->bytes_so_far());
+    const uint64_t now = std::max(moved, source->bytes_read() + job->older_bytes_read() + job->bytes_so_far());
     const uint64_t bytes = now - std::exchange(moved, now);
     if (more) return {true, bytes};
     loop->post([job, plan, weak, life] {
@@ -223,7 +235,7 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
 OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_in) const {
   uint64_t oldest = ~0ull;
   SequenceRange sequences{~0ull, 0};
-  PrefixTombstones prefixes;
+  Tables with_prefixes;
   for (const Run& run : version_->runs) {
     for (size_t i = 0; i < run.tables.size(); ++i) {
       const SstableInfo& info = run.infos[i];
@@ -232,10 +244,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
       bytes_in += info.bytes;
       sequences.min = std::min(sequences.min, info.min_sequence.value);
       sequences.max = std::max(sequences.max, info.max_sequence.value);
-      for (const auto& t : run.tables[i]->prefixes().list()) {
-        if (t.prefix < plan.from) continue;  // an output before has it
-        if (concerns(info, t.prefix)) prefixes.add(t.prefix, t.sequence, t.time_ms);
-      }
+      if (!run.tables[i]->prefixes().empty()) with_prefixes.emplace_back(info, run.tables[i]);
     }
   }
   const auto& shared = store_.shared();
@@ -257,7 +266,7 @@ OutputPlan TabletImpl::output_plan(const CompactionPlan& plan, uint64_t& bytes_i
   output.older.emplace(version_, oldest);
   if (plan.swept_to_bytes) output.newer.emplace(version_, oldest);
   output.now_ms = blocks ? applied_.time_ms : dead_before_ms();
-  output.prefixes = prefixes.list();
+  output.list_prefixes = [inputs = std::move(with_prefixes), from = plan.from] { return merge_prefixes(inputs, from); };
   output.version = version_;
   output.sequences = sequences;
   output.keep_bytes = std::min(store_.cache().room() / 4, kKeptMax);

@@ -161,7 +161,7 @@ class FetchJob {
     }
     const Row& row = cursor->row();
     if (const std::string next = prefix.skipped_to(row.key); !next.empty()) {
-      at = prefix.reverse ? cursor->next() : cursor->seek(next);
+      at = prefix.reverse ? cursor->next() : cursor->skip_to(next);
       return 1;
     }
     if (row.kind == OpKind::kPut) {
@@ -199,7 +199,7 @@ std::optional<Error> TabletImpl::unfit() const {
 void TabletImpl::fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) {
   if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
   store_.mutable_metrics().disk_fetches.add();
-  if (request.prefixes.empty() && !request.visit && request.rows.size() <= RowFetch::kRowsMax) {
+  if (RowFetch::takes(request, store_.options().families)) {
     const std::shared_ptr<TabletReads> reads(shared_from_this(), this);
     return std::make_shared<RowFetch>(reads, std::move(request), std::move(done))->start();
   }

@@ -8,6 +8,8 @@
 
 namespace cairn::storage {
 namespace {
+// Writes may wait for a flush, so it leaves the deleted prefixes that need further blocks to the compactions.
+constexpr uint64_t kFlushReadsMax = 256;
 
 // The rows of one family in a memtable, but for those that its deleted prefixes hide. The cursor keeps it alive.
 class FamilyCursor final : public RowCursor {
@@ -55,11 +57,17 @@ std::unique_ptr<OutputJob> FlushJob::job_for(Family family) {
   plan.writer = plan_.writer;
   plan.version = plan_.version;
   plan.run = plan_.version->next_run(family, time_ms_);
-  plan.prefixes = table_->prefixes().list();
-  std::erase_if(plan.prefixes, [&](const PrefixTombstone& deleted) {
-    const Family covered = families_.of_prefix(deleted.prefix);
-    return covered != family && covered != Family::kBoth;
-  });
+  // Memtables are flushed one by one in their order, so the version has every row that is older than this one's.
+  if (!table_->prefixes().empty()) plan.older.emplace(plan_.version, plan.run, kFlushReadsMax);
+  plan.keeps_deleted_rows = true;
+  plan.list_prefixes = [table = table_, families = families_, family] {
+    std::vector<PrefixTombstone> prefixes = table->prefixes().list();
+    std::erase_if(prefixes, [&](const PrefixTombstone& deleted) {
+      const Family covered = families.of_prefix(deleted.prefix);
+      return covered != family && covered != Family::kBoth;
+    });
+    return prefixes;
+  };
   return std::make_unique<OutputJob>(std::move(plan),
                                      std::make_unique<FamilyCursor>(table_, families_, family, passed_rows_));
 }

@@ -2,12 +2,22 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/io/async_reader.h"
 
 namespace cairn::storage {
 namespace {
 constexpr int kLooksMax = 16;  // then a pinned version is searched in the background: this one changes all the time
+// Each look scans the pages from their start, on the event loop. The bytes bound both what is read and the answer.
+constexpr size_t kShortPagesMax = 4;
+constexpr uint64_t kShortPageSteps = 1024, kShortPagesBytes = 128U << 10;
+}  // namespace
+
+bool RowFetch::takes(const FetchRequest& request, const RowFamilies& families) {
+  const auto within_group = [&](const RowPage& page) { return !families.group_of(page.prefix).empty(); };
+  return !request.visit && request.rows.size() <= kRowsMax && request.prefixes.size() <= kShortPagesMax &&
+         std::ranges::all_of(request.prefixes, within_group);
 }
 
 RowFetch::RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest request,
@@ -33,6 +43,7 @@ void RowFetch::look(bool may_answer) {
     const bool there = found.state == Lookup::State::kFound;
     result.rows.push_back(there ? std::optional<std::string>(found.value) : std::nullopt);
   }
+  if (!look_at_pages(*tablet, result)) return tablet->fetch_pinned(std::move(request_), std::move(done_));
   StoreImpl& store = tablet->store();
   if (missing_.empty() && !may_answer) return store.env().loop->post([self = shared_from_this()] { self->look(true); });
   if (missing_.empty()) {
@@ -44,43 +55,77 @@ void RowFetch::look(bool may_answer) {
     return;
   }
   if (++looks_ > kLooksMax) return tablet->fetch_pinned(std::move(request_), std::move(done_));
-  for (const Place& place : missing_) {
-    const auto [at, fresh] = held_.try_emplace(place);
-    if (!fresh) continue;
-    at->second.version = tablet->version();
-    at->second.life = tablet->life();
-    read(store, place, at->second);
-  }
+  for (const Missing& missing : missing_) read(*tablet, missing);
+  CAIRN_ASSERT_MSG(reading_ > 0, "a block is missing, and nobody reads it");
 }
 
-void RowFetch::read(StoreImpl& store, const Place& place, FetchedBlock& held) {
-  BlockReads& reads = store.block_reads();
-  const BlockHandle handle = place.first->handle(place.second);
-  const BlockReads::Way way = reads.way_to(*place.first, handle, store.mutable_metrics());
-  if (!way.file) return read_again(place);
-  reads.ahead().note_cold_row();
-  held.file = way.file;
-  const std::span<char> into = way.aligned_in(held.buffer);
+bool RowFetch::look_at_pages(TabletReads& tablet, FetchResult& result) {
+  const uint64_t steps_max = std::min(kShortPageSteps, tablet.store().options().scan_steps_max);
+  uint64_t bytes = 0;
+  for (const RowPage& page : request_.prefixes) {
+    auto& rows = result.prefixes.emplace_back();
+    const size_t missing_before = missing_.size();
+    Source source(tablet.store().cache(), *this, &page);
+    const bool whole = tablet.scan_from(source, page, steps_max, [&](std::string_view key, std::string_view value) {
+      bytes += key.size() + value.size();
+      if (bytes > kShortPagesBytes) return false;
+      rows.emplace_back(key, value);
+      return true;
+    });
+    has_long_page_ |= std::max(bytes, page_bytes_) > kShortPagesBytes;
+    if (has_long_page_ || (!whole && missing_.size() == missing_before)) return false;
+  }
+  return true;
+}
+
+void RowFetch::read(TabletReads& tablet, const Missing& missing) {
+  const auto& [table, extent, for_page] = missing;
+  const size_t held_before = held_.size();
+  for (uint32_t ordinal = extent.first; ordinal < extent.end; ++ordinal)
+    held_.try_emplace({table, ordinal}, FetchedBlock{tablet.version(), tablet.life(), nullptr});
+  if (held_.size() == held_before) return;  // Another read brings them.
+  BlockReads& reads = tablet.store().block_reads();
+  const BlockReads::Way way = reads.way_to(*table, extent.stored, tablet.store().mutable_metrics(), for_page);
+  if (!way.file) {
+    for (uint32_t ordinal = extent.first; ordinal < extent.end; ++ordinal) read_again({table, ordinal});
+    return;
+  }
+  if (!for_page) reads.ahead().note_cold_row();
+  auto buffer = std::make_unique<std::string>();
+  const std::span<char> into = way.aligned_in(*buffer);
   ++reading_;
-  way.reader->read(*held.file, handle.offset - way.begin, into,
-                   [self = shared_from_this(), place, into, begin = way.begin](Result<size_t> got) {
-                     self->was_read(place, into, begin, std::move(got));
+  // The callback keeps the buffer alive and the file open.
+  way.reader->read(*way.file, extent.stored.offset - way.begin, into,
+                   [self = shared_from_this(), missing, into, begin = way.begin, file = way.file,
+                    buffer = std::move(buffer)](const Result<size_t>& got) mutable {
+                     file.reset();
+                     if (!got) return self->was_read(missing, got.error());
+                     self->was_read(missing, std::string_view(into.data(), *got).substr(std::min(begin, *got)));
                    });
 }
 
-void RowFetch::was_read(const Place& place, std::span<const char> into, size_t begin, Result<size_t> got) {
-  --reading_;
+void RowFetch::was_read(const Missing& missing, const Result<std::string_view>& bytes) {
   if (failed_ || store_.expired()) return;
   const auto tablet = tablet_.lock();
   if (!tablet) return fail({ErrorCode::kUnavailable, "the tablet was dropped"});
-  held_.at(place).file.reset();
-  if (!got) return take(place, got.error());
-  const std::string_view stored = std::string_view(into.data(), *got).substr(std::min(begin, *got));
-  const auto checked = place.first->check(place.second, stored.substr(0, place.first->stored_bytes(place.second)));
-  auto block = checked ? place.first->unpack(*checked, tablet->store().cache().memory())
-                       : Result<std::shared_ptr<const Block>>(checked.error());
-  if (!block && block.error().code == ErrorCode::kCorruption) return read_again(place);
-  take(place, std::move(block), *checked);
+  const Sstable& table = *missing.table;
+  if (!bytes) return take({&table, missing.extent.first}, bytes.error());
+  std::string_view rest = *bytes;
+  for (uint32_t ordinal = missing.extent.first; ordinal < missing.extent.end; ++ordinal) {
+    const std::string_view stored = rest.substr(0, table.stored_bytes(ordinal));
+    rest.remove_prefix(stored.size());
+    const auto checked = table.check(ordinal, stored);
+    if (auto block = checked ? table.unpack(*checked, tablet->store().cache().memory()).value_or(nullptr) : nullptr) {
+      take({&table, ordinal}, std::move(block), *checked);
+    } else {
+      read_again({&table, ordinal});
+    }
+  }
+  end_read();
+}
+
+void RowFetch::end_read() {
+  if (--reading_ == 0 && !failed_) look(true);
 }
 
 // A background thread opens a file that is closed. It reads a damaged block from the device itself, because it may be
@@ -92,8 +137,8 @@ void RowFetch::read_again(const Place& place) {
   env.background->submit(JobPriority::kHigh, [self = shared_from_this(), place, loop = env.loop] {
     auto block = std::make_shared<Result<std::shared_ptr<const Block>>>(place.first->read_block(place.second));
     loop->post([self, place, block] {
-      --self->reading_;
       if (!self->failed_ && !self->store_.expired()) self->take(place, std::move(*block));
+      self->end_read();
     });
     return false;
   });
@@ -117,8 +162,6 @@ void RowFetch::take(const Place& place, Result<std::shared_ptr<const Block>> blo
       cache.offer(place.first->cached(), place.second, held.block);
     }
   }
-  std::string().swap(held.buffer);
-  if (reading_ == 0) look(true);
 }
 
 void RowFetch::fail(const Error& error) {
@@ -135,7 +178,12 @@ Result<const Block*> RowFetch::Source::load(const Sstable& table, uint32_t ordin
       return (fetch_.unpacked_[{&table, ordinal}] = std::move(*block)).get();
     cache_.forget(*table.cached(), ordinal);
   }
-  fetch_.missing_.emplace_back(&table, ordinal);
+  BlockExtent extent(table, ordinal);
+  if (page_ != nullptr) {
+    fetch_.has_long_page_ |= !extent.extend_for(*page_, table, cache_);
+    fetch_.page_bytes_ += extent.stored.size;
+  }
+  fetch_.missing_.push_back({&table, extent, page_ != nullptr});
   return nullptr;
 }
 

@@ -1,4 +1,4 @@
-// Looking up rows whose blocks are not in memory. Internal to storage/.
+// Looking up rows and short pages whose blocks are not in memory. Internal to storage/.
 #pragma once
 
 #include <map>
@@ -9,6 +9,7 @@
 
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet_reads.h"
+#include "storage/version/page_reads.h"
 
 namespace cairn::storage {
 
@@ -18,6 +19,9 @@ namespace cairn::storage {
 class RowFetch : public std::enable_shared_from_this<RowFetch> {
  public:
   static constexpr size_t kRowsMax = 256;  // of a request; the blocks of all of them are held until the answer
+  // It takes rows, and a few pages that each lie within a group. If these turn out long, it hands them to the
+  // background.
+  static bool takes(const FetchRequest& request, const RowFamilies& families);
   RowFetch(const std::shared_ptr<TabletReads>& tablet, FetchRequest request,
            std::move_only_function<void(Result<FetchResult>)> done);
   void start();  // `done` never runs inside this call.
@@ -26,20 +30,29 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
   // Memory, and what was read.
   class Source final : public BlockSource {
    public:
-    Source(BlockCache& cache, RowFetch& fetch) : cache_(cache), fetch_(fetch) {}
+    Source(BlockCache& cache, RowFetch& fetch, const RowPage* page = nullptr)
+        : cache_(cache), fetch_(fetch), page_(page) {}
     Result<const Block*> load(const Sstable& table, uint32_t ordinal, BlockUse use) override;
     bool counts_as_read() const override { return false; }
 
    private:
     BlockCache& cache_;
     RowFetch& fetch_;
+    const RowPage* page_;
   };
   using Place = BlockPlace;
+  struct Missing {
+    const Sstable* table;
+    BlockExtent extent;
+    bool for_page;
+  };
 
   void look(bool may_answer);
-  void read(StoreImpl& store, const Place& place, FetchedBlock& held);
-  // `begin` is where the block lies in what was read.
-  void was_read(const Place& place, std::span<const char> into, size_t begin, Result<size_t> got);
+  // False: the pages are too long for the event loop.
+  bool look_at_pages(TabletReads& tablet, FetchResult& result);
+  void read(TabletReads& tablet, const Missing& missing);
+  void was_read(const Missing& missing, const Result<std::string_view>& bytes);
+  void end_read();
   void read_again(const Place& place);
   // `stored`: what it was unpacked from, if that is at hand.
   void take(const Place& place, Result<std::shared_ptr<const Block>> block,
@@ -52,10 +65,11 @@ class RowFetch : public std::enable_shared_from_this<RowFetch> {
   std::move_only_function<void(Result<FetchResult>)> done_;
   FetchedBlocks held_;
   std::map<Place, std::shared_ptr<const Block>> unpacked_;  // by the look under way, of what the cache has packed
-  std::vector<Place> missing_;                              // found so by the look under way
+  std::vector<Missing> missing_;                            // found so by the look under way
+  uint64_t page_bytes_ = 0;                                 // The stored bytes that pages have asked for.
   size_t reading_ = 0;
   int looks_ = 0;
-  bool failed_ = false;
+  bool failed_ = false, has_long_page_ = false;
 };
 
 }  // namespace cairn::storage

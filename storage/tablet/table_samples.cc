@@ -63,16 +63,20 @@ Result<uint64_t> SampleJob::draw(const Run& run, size_t index) {
   for (uint64_t i = 0; i < kDrawsPerTable; ++i) {
     const uint64_t offset = begin + span * (2 * i + 1) / (2 * kDrawsPerTable);
     const uint32_t ordinal = *std::ranges::upper_bound(std::views::iota(first, end), offset, {}, end_of);
-    if (std::exchange(open, ordinal) != ordinal) {
-      CAIRN_TRY(block, table.read_block(ordinal));
-      bytes += table.stored_bytes(ordinal);
-    }
-    if (block->rows() == 0) continue;
-    const uint32_t slot = draw_slot(*block, hash64(info.smallest, i));
     std::string key;
-    block->key(slot, key);
+    Row row{.key = {}, .value = {}, .sequence = info.max_sequence.value};
+    if (table.is_large_row(ordinal)) {
+      key = table.separator(ordinal);
+    } else {
+      if (std::exchange(open, ordinal) != ordinal) {
+        CAIRN_TRY(block, table.read_block(ordinal));
+        bytes += table.stored_bytes(ordinal);
+      }
+      const uint32_t slot = draw_slot(*block, hash64(info.smallest, i));
+      block->key(slot, key);
+      row = block->row(slot);
+    }
     if (key < info.smallest || key > info.largest) continue;
-    Row row = block->row(slot);
     row.key = key;
     CAIRN_TRY(RowFate fate, newer.fate_of(row));
     if (fate == RowFate::kLives && row.kind == OpKind::kDelete && !older.may_hold(key)) fate = RowFate::kDeleted;

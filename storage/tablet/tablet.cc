@@ -9,6 +9,7 @@
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
+#include "storage/version/page_reads.h"
 #include "storage/version/prefetch.h"
 
 namespace cairn::storage {
@@ -24,6 +25,15 @@ struct HashedOp {
 std::vector<HashedOp>& spare_ops() {
   static thread_local std::vector<HashedOp> memory;
   return memory;
+}
+
+bool scan_cached(TabletReads& tablet, const RowPage& page, uint64_t steps_max,
+                 const std::function<bool(std::string_view, std::string_view)>& visit) {
+  StoreImpl& store = tablet.store();
+  PageReads reads(page, store.cache());
+  CachedSource source = store.block_reads().source(store.cache(), store.mutable_metrics());
+  source.serve_page(reads);
+  return tablet.scan_from(source, page, steps_max, visit);
 }
 }  // namespace
 
@@ -282,15 +292,15 @@ bool TabletImpl::scan(std::string_view prefix, std::string_view start_after,
   RowPage page;
   page.prefix = prefix;
   page.start_after = start_after;
-  return scan(page, ~0ull, visit);
+  return scan_cached(*this, page, ~0ull, visit);
 }
 
 bool TabletImpl::scan(const RowPage& page, const std::function<bool(std::string_view, std::string_view)>& visit) {
-  return scan(page, store_.options().scan_steps_max, visit);
+  return scan_cached(*this, page, store_.options().scan_steps_max, visit);
 }
 
-bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
-                      const std::function<bool(std::string_view, std::string_view)>& visit) {
+bool TabletImpl::scan_from(BlockSource& source, const RowPage& page, uint64_t steps_max,
+                           const std::function<bool(std::string_view, std::string_view)>& visit) {
   if (corruption_) return false;
   // Many rows are sorted in the background: by the flush, or by the fetch that follows.
   if (mutable_->unsorted() > kSortedOnLoop) {
@@ -307,7 +317,6 @@ bool TabletImpl::scan(const RowPage& page, uint64_t steps_max,
     return visit_page(cursor, page, steps_max, visit, state);
   }
   const ReadView now = view();
-  CachedSource source = store_.block_reads().source(store_.cache(), store_.mutable_metrics());
   StretchFinder finder(empty_stretches_, StretchFinder::Sees::kAll, store_.options().scan_steps_max);
   const auto cursor = merge_view(now, source, page);
   cursor->limit_steps(steps_max);

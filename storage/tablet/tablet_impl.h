@@ -120,6 +120,8 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   double stored_share() const override;
   Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
                  uint64_t& reads) override;
+  bool scan_from(BlockSource& source, const RowPage& page, uint64_t steps_max,
+                 const std::function<bool(std::string_view, std::string_view)>& visit) override;
   void count_reads(uint64_t reads, const RunsProbed& probed) override;
   void fetch_pinned(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) override;
 
@@ -152,8 +154,6 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   void new_census(std::optional<RowSum> rows);
   // Rows that have expired by then may go in compactions.
   uint64_t dead_before_ms() const;
-  bool scan(const RowPage& page, uint64_t steps_max,
-            const std::function<bool(std::string_view, std::string_view)>& visit);
   void account();
 
   bool seal();

@@ -31,6 +31,9 @@ class TabletReads {
   // Tablet::get() with blocks from `source`. Counts in `probed`, and in `reads` if it came to the runs.
   virtual Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
                          uint64_t& reads) = 0;
+  // Tablet::scan() with blocks from `source`. It gives up after `steps_max` rows, deleted ones included.
+  virtual bool scan_from(BlockSource& source, const RowPage& page, uint64_t steps_max,
+                         const std::function<bool(std::string_view, std::string_view)>& visit) = 0;
   virtual void count_reads(uint64_t reads, const RunsProbed& probed) = 0;
   // Tablet::fetch() in the background, with a version that is pinned now.
   virtual void fetch_pinned(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;

@@ -351,7 +351,8 @@ SstableWriterOptions StoreImpl::writer_options(Compression compression) const {
           .filter_bits_per_key = options_.filter_bits_per_key,
           .compression = compression,
           .expiry = options_.expiry,
-          .stored_block_bytes = is_large ? 2 * options_.block_bytes : 0};
+          .stored_block_bytes = is_large ? 2 * options_.block_bytes : 0,
+          .group = options_.families.group};
 }
 
 StoreResources StoreImpl::resources() const {

@@ -12,7 +12,12 @@
 
 namespace cairn::storage {
 
-std::unique_ptr<TwoWayCursor> run_cursor(const Run& run, BlockSource& source);  // both outlive it
+// Says that the reader will not look at the value of this row. Going forward, a cursor then does not read the block of
+// a large row. It shows the key with an empty value, and with a sequence that may be too high.
+using IgnoresValue = std::function<bool(std::string_view key)>;
+
+// `run` and `source` outlive the cursor.
+std::unique_ptr<TwoWayCursor> run_cursor(const Run& run, BlockSource& source, IgnoresValue ignores = {});
 
 // Children newest first. Shows the newest version of every key, tombstones too, unless a deleted prefix hides
 // it.
@@ -27,6 +32,8 @@ class MergeCursor final : public TwoWayCursor {
   CursorState seek(std::string_view lower) override;
   CursorState seek_back(std::string_view upper) override;
   CursorState next() override;
+  // Like seek(), but moves only the children that are behind. Requires: it goes forward, and its row is below `lower`.
+  CursorState skip_to(std::string_view lower);
   const Row& row() const override { return *children_[winner_].row; }
   const Error& error() const override { return children_[winner_].cursor->error(); }
   // seek() and next() answer kNeedsDisk once this many rows were passed, shadowed and hidden ones included.
@@ -61,7 +68,8 @@ class MergeCursor final : public TwoWayCursor {
 
   std::vector<Child> children_;
   std::vector<PrefixView> prefixes_;
-  std::vector<uint32_t> losers_;  // of the matches at the nodes 1 to size() - 1; child i is the leaf size() + i
+  std::vector<uint32_t> losers_;   // of the matches at the nodes 1 to size() - 1; child i is the leaf size() + i
+  std::vector<uint32_t> winners_;  // Scratch memory of play_all().
   uint32_t winner_ = 0;
   uint32_t rival_ = kNone;  // the best of those that lost against the winner, if it won twice
   bool back_ = false;
@@ -75,7 +83,9 @@ class MergeCursor final : public TwoWayCursor {
 };
 
 // The cursor leaves out the runs that have nothing for the page, so it is right only within that.
-std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page = {});
+// Without `ignores`, it ignores the values of the rows that the page skips.
+std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page = {},
+                                        IgnoresValue ignores = {});
 
 // False: merge_view() may leave out rows of the page's keys, so its cursor cannot tell that a stretch is empty.
 inline bool shows_all_rows(const Version& version, const RowPage& page) {
@@ -98,7 +108,7 @@ bool visit_page(Cursor& cursor, const RowPage& page, uint64_t steps_max,
     if (steps++ == steps_max) return false;
     if (page.skip != nullptr) {
       if (const std::string next = page.skipped_to(row.key); !next.empty()) {
-        state = page.reverse ? cursor.next() : cursor.seek(next);
+        state = page.reverse ? cursor.next() : cursor.skip_to(next);
         continue;
       }
     }

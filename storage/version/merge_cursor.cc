@@ -1,6 +1,7 @@
 #include "base/steps.h"
 #include "storage/rows/key_head.h"
 #include "storage/version/cursors.h"
+#include "storage/version/prefix_probe.h"
 
 namespace cairn::storage {
 
@@ -16,6 +17,16 @@ CursorState MergeCursor::seek(std::string_view lower) {
   back_ = false;
   if (finder_ != nullptr) finder_->begin(back_);
   seek_children(lower);
+  return settle();
+}
+
+CursorState MergeCursor::skip_to(std::string_view lower) {
+  if (finder_ != nullptr) finder_->begin(back_);
+  for (Child& child : children_) {
+    if (child.state == CursorState::kRow && compare_keys(child.row->key, lower) < 0)
+      child.state = child.cursor->seek(lower);
+  }
+  play_all();
   return settle();
 }
 
@@ -78,15 +89,16 @@ void MergeCursor::play_all() {
   rival_ = kNone;
   winner_ = 0;
   const uint32_t n = size();
-  std::vector<uint32_t> winners(size_t{2} * n);
-  for (uint32_t i = 0; i < n; ++i) winners[n + i] = i;
+  if (n < 2) return;
+  winners_.resize(size_t{2} * n);
+  for (uint32_t i = 0; i < n; ++i) winners_[n + i] = i;
   for (uint32_t node = n; node-- > 1;) {
-    const uint32_t a = winners[size_t{2} * node], b = winners[size_t{2} * node + 1];
+    const uint32_t a = winners_[size_t{2} * node], b = winners_[size_t{2} * node + 1];
     const bool first = before(a, b);
-    winners[node] = first ? a : b;
+    winners_[node] = first ? a : b;
     losers_[node] = first ? b : a;
   }
-  if (n > 1) winner_ = winners[1];
+  winner_ = winners_[1];
 }
 
 void MergeCursor::advance() {
@@ -146,20 +158,27 @@ bool MergeCursor::hidden(const Row& row, bool& in_runs) const {
   return false;
 }
 
-std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page) {
+std::unique_ptr<MergeCursor> merge_view(const ReadView& view, BlockSource& source, const RowPage& page,
+                                        IgnoresValue ignores) {
+  if (!ignores && page.skip != nullptr)
+    ignores = [skip = page.skip](std::string_view key) { return !skip(key).empty(); };
+  const PrefixProbe probe(page.prefix, view.version->families);
   std::vector<std::unique_ptr<TwoWayCursor>> children;
+  children.reserve(view.memtables.size() + view.version->runs_of(Family::kPlain).size());
   std::vector<PrefixView> prefixes;
   for (const auto& table : view.memtables) {
     if (table->empty()) continue;
     children.push_back(std::make_unique<MemtableCursor>(*table));
-    if (!table->prefixes().empty()) prefixes.push_back({&table->prefixes()});
+    if (table->prefixes().touches(page.prefix)) prefixes.push_back({&table->prefixes()});
   }
   const size_t memtables = children.size(), memtable_prefixes = prefixes.size();
   const auto add = [&](std::span<const Run> runs) {
     for (const Run& run : runs) {
       if (run.max_sequence < view.clear_sequence) continue;
-      children.push_back(run_cursor(run, source));
-      prefixes.insert(prefixes.end(), run.prefixes.begin(), run.prefixes.end());
+      if (probe.any_table(run)) children.push_back(run_cursor(run, source, ignores));
+      for (const PrefixView& deleted : run.prefixes) {
+        if (deleted.list->touches(page.prefix)) prefixes.push_back(deleted);
+      }
     }
   };
   std::span<const Run> blocks = view.version->runs_of(Family::kBlocks);

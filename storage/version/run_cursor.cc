@@ -13,7 +13,8 @@ constexpr uint32_t kRowsAhead = 4;  // whose values are fetched into the process
 // Only this block's keys are put together, in a buffer that the block's prefix stays in.
 class RunCursor final : public TwoWayCursor {
  public:
-  RunCursor(const Run& run, BlockSource& source) : run_(run), source_(source) {}
+  RunCursor(const Run& run, BlockSource& source, IgnoresValue ignores)
+      : run_(run), source_(source), ignores_(std::move(ignores)) {}
 
   void prepare_seek(std::string_view lower, int step) override {
     if (step == 0) {
@@ -29,6 +30,7 @@ class RunCursor final : public TwoWayCursor {
     prefetch_at_ = 0;
     while (table_ < tables()) {
       if (ordinal_ < table().blocks()) {
+        if (show_without_value()) return CursorState::kRow;
         const CursorState state = open(BlockUse::kPoint);
         if (state != CursorState::kRow) return state;
         slot_ = block_->lower_bound(std::max<std::string_view>(lower, run_.infos[table_].smallest));
@@ -94,6 +96,7 @@ class RunCursor final : public TwoWayCursor {
         if (++table_ == tables()) return CursorState::kEnd;
         if (info().trimmed) return seek(info().smallest);
       }
+      if (show_without_value()) return CursorState::kRow;
       const CursorState state = open(BlockUse::kScan);
       if (state != CursorState::kRow) return state;
       if (rows_ == 0) ++ordinal_;  // none of the last block is left
@@ -129,6 +132,18 @@ class RunCursor final : public TwoWayCursor {
     ordinal_ = slot_ = 0;
     return step_down(use);
   }
+  // False: the block has to be read.
+  bool show_without_value() {
+    if (!ignores_ || !table().is_large_row(ordinal_)) return false;
+    std::string key = table().separator(ordinal_);
+    if ((!info().end.empty() && key >= info().end) || !ignores_(key)) return false;
+    block_.reset();
+    key_ = std::move(key);
+    row_ = {.key = key_, .value = {}, .sequence = info().max_sequence.value};
+    slot_ = 0;
+    rows_ = 1;
+    return true;
+  }
   CursorState open(BlockUse use) {
     auto block = source_.load(table(), ordinal_, use);
     if (!block) {
@@ -155,6 +170,7 @@ class RunCursor final : public TwoWayCursor {
 
   const Run& run_;
   BlockSource& source_;
+  const IgnoresValue ignores_;
   size_t table_ = 0;
   uint32_t ordinal_ = 0, slot_ = 0;
   uint32_t rows_ = 0;           // of the block, that are the table's
@@ -169,8 +185,8 @@ class RunCursor final : public TwoWayCursor {
 
 }  // namespace
 
-std::unique_ptr<TwoWayCursor> run_cursor(const Run& run, BlockSource& source) {
-  return std::make_unique<RunCursor>(run, source);
+std::unique_ptr<TwoWayCursor> run_cursor(const Run& run, BlockSource& source, IgnoresValue ignores) {
+  return std::make_unique<RunCursor>(run, source, std::move(ignores));
 }
 
 }  // namespace cairn::storage

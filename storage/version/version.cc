@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 #include "storage/cache/page_cache_policy.h"
 #include "storage/version/blocks_ahead.h"
+#include "storage/version/page_reads.h"
 
 namespace cairn::storage {
 
@@ -32,10 +33,9 @@ void complete(SstableInfo& info, const Sstable& table) {
   info.dead_from_ms = rows_dead == whole.entries ? whole.max_expiry_ms : ~0ull;
   info.span_begin = info.smallest;
   info.span_end = info.largest + '\0';
-  for (const auto& tombstone : table.prefixes().list()) {
-    if (!concerns(info, tombstone.prefix)) continue;
-    info.span_begin = std::min(info.span_begin, tombstone.prefix);
-    const std::string end = behind_prefix(tombstone.prefix);
+  if (const auto deleted = table.prefixes().extremes(info.trimmed ? info.smallest : info.begin, info.end)) {
+    if (deleted->first < info.span_begin) info.span_begin = deleted->first;
+    const std::string end = behind_prefix(deleted->second);
     if (!info.span_end.empty()) info.span_end = end.empty() ? end : std::max(info.span_end, end);
   }
 }
@@ -165,11 +165,26 @@ Result<const Block*> CachedSource::load(const Sstable& table, uint32_t ordinal, 
     metrics_.cache_hits.add_owned();
     return block;
   }
-  if (cache_.find_packed(*table.cached(), ordinal, use) != nullptr) {
+  if (const Block* block = find_fetched(table, ordinal)) return block;
+  if (const PackedBlock* packed = cache_.find_packed(*table.cached(), ordinal, use)) {
+    if (const Block* block = unpack_start(table, packed->stored())) return found_packed(block);
     if (const Block* block = unpack(table, ordinal, cache_.unpacks(*table.cached(), ordinal))) return block;
   }
   metrics_.cache_misses.add_owned();
   return read(table, ordinal, use);
+}
+
+const Block* CachedSource::find_fetched(const Sstable& table, uint32_t ordinal) const {
+  if (fetched_ == nullptr) return nullptr;
+  const auto found = fetched_->find({&table, ordinal});
+  return found == fetched_->end() ? nullptr : found->second.block.get();
+}
+
+// While the cache has room, it gets the whole block. A block that is cut never enters it.
+const Block* CachedSource::unpack_start(const Sstable& table, const StoredBlock& stored) {
+  if (page_reads_ == nullptr || !cache_.full()) return nullptr;
+  held_ = table.unpack_start(stored, page_reads_->page().value_bytes_max);
+  return held_.get();
 }
 
 Result<const BlockRows*> CachedSource::load_rows(const Sstable& table, uint32_t ordinal) {
@@ -181,10 +196,7 @@ Result<const BlockRows*> CachedSource::load_rows(const Sstable& table, uint32_t 
   if (cache_.find_packed(blocks, ordinal, BlockUse::kPoint) != nullptr) {
     if (const BlockRows* rows = unpack_rows(table, ordinal)) return rows;
   }
-  if (fetched_ != nullptr) {
-    const auto found = fetched_->find({&table, ordinal});
-    if (found != fetched_->end() && found->second.block) return found->second.block.get();
-  }
+  if (const Block* block = find_fetched(table, ordinal)) return block;
   if (const StoredBlock* stored = ahead_ != nullptr ? ahead_->find(table, ordinal) : nullptr) {
     if (const BlockRows* rows = unpack_ahead(table, ordinal, *stored)) return rows;
   }
@@ -269,9 +281,11 @@ std::nullptr_t CachedSource::rotten(const Sstable& table, uint32_t ordinal) {
 
 Result<const Block*> CachedSource::read(const Sstable& table, uint32_t ordinal, BlockUse use) {
   std::string buffer;
-  CAIRN_TRY(const auto stored, table.read_stored_cached(ordinal, files_, buffer));
+  CAIRN_TRY(const auto stored, page_reads_ != nullptr ? page_reads_->read(table, ordinal, use, files_)
+                                                      : table.read_stored_cached(ordinal, files_, buffer));
   count_read(stored.has_value());
   if (!stored) return nullptr;
+  if (const Block* start = unpack_start(table, *stored)) return start;
   auto block = table.unpack(*stored, cache_.memory());
   if (!block && block.error().code == ErrorCode::kCorruption) return nullptr;  // as read_stored_cached()
   CAIRN_TRY(held_, std::move(block));

@@ -102,14 +102,13 @@ class BlockSource {
 struct FetchedBlock {
   std::shared_ptr<const Version> version;  // Keeps the table alive.
   uint64_t life = 0;                       // The life of the tablet that had the table.
-  std::shared_ptr<const File> file;        // Stays open while the block is read.
-  std::string buffer;
-  std::shared_ptr<const Block> block;  // Null until the block has come.
+  std::shared_ptr<const Block> block;      // Null until the block has come.
 };
 using BlockPlace = std::pair<const Sstable*, uint32_t>;  // A table, and the ordinal of one of its blocks.
 using FetchedBlocks = std::map<BlockPlace, FetchedBlock>;
 
 class BlocksAhead;
+class PageReads;
 
 // The loop's: cache, then what the kernel holds.
 class CachedSource final : public BlockSource {
@@ -131,8 +130,12 @@ class CachedSource final : public BlockSource {
   void prefetch(const Sstable& table, uint32_t ordinal, int step) override;
   // Asks the kernel for a block that the cache lacks, if the policy wants that. Null: the device has to be read.
   Result<const BlockRows*> probe(const Sstable& table, uint32_t ordinal);
+  // From now on load() serves that page, and may cut values as the page does. `reads` outlives the source.
+  void serve_page(PageReads& reads) { page_reads_ = &reads; }
 
  private:
+  const Block* find_fetched(const Sstable& table, uint32_t ordinal) const;
+  const Block* unpack_start(const Sstable& table, const StoredBlock& stored);  // Null: the whole block is wanted.
   const BlockRows* unpack_ahead(const Sstable& table, uint32_t ordinal, const StoredBlock& stored);
   // Of a block that the cache has packed. Null: it does not unpack, for memory has rotted, and has to be read again.
   const BlockRows* unpack_rows(const Sstable& table, uint32_t ordinal);
@@ -155,6 +158,7 @@ class CachedSource final : public BlockSource {
   PageCachePolicy* const policy_;
   const FetchedBlocks* const fetched_;
   BlocksAhead* const ahead_;
+  PageReads* page_reads_ = nullptr;
   std::shared_ptr<const Block> held_;  // read last; the cache need not have taken it
 };
 

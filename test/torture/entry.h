@@ -31,6 +31,8 @@ inline void draw_options(TabletFixture& f, bool log_lags, uint64_t memtable_byte
   f.options.compression = kCompressions[random.below(std::size(kCompressions))];
   f.options.io.rate_min = f.options.io.rate_max = 1ull << 40;  // time stands still here: nothing would be earned
   f.options.block_bytes = static_cast<uint32_t>(random.between(64, 2000));
+  if (f.options.block_bytes % 4 == 0) f.options.block_bytes = 64;  // Then many rows get a block of their own.
+  if (f.options.block_bytes % 5 != 0) f.options.families.group = &some_group;
   f.options.memtable_bytes = random.between(2'000, memtable_bytes_max);
 }
 

@@ -58,7 +58,9 @@ inline bool is_some_block(std::string_view key) {
   const Family family = family_of_group(key);
   return family == Family::kBlocks || (family == Family::kBoth && key.back() % 2 == 0);
 }
-inline constexpr RowFamilies kSomeFamilies{&is_some_block, &family_of_group};
+// The rows under c0/ to c9/ form ten groups. Those under c10/ and c11/ have none.
+inline std::string_view some_group(std::string_view key) { return key.substr(0, key.find('/') == 2 ? 3 : 0); }
+inline constexpr RowFamilies kSomeFamilies{&is_some_block, &family_of_group, &some_group};
 
 // A value that begins with @ and a number dies at that time.
 inline uint64_t some_death(std::string_view, std::string_view value) {

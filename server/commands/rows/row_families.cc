@@ -23,8 +23,19 @@ Family family_under(std::string_view prefix) {
   if (kind_at == 0 || kind_at == prefix.size()) return Family::kBoth;
   return prefix[kind_at] == static_cast<char>(sharding::RowKind::kBlock) ? Family::kBlocks : Family::kPlain;
 }
+
+// The rows of one kind and one version of a value form a group. This is part of the format of SSTables.
+std::string_view group_of_row(std::string_view row_key) {
+  using sharding::RowKind;
+  const size_t kind_at = sharding::key_prefix_of(row_key).size(), end = kind_at + 1 + sizeof(uint64_t);
+  if (kind_at == 0 || row_key.size() < end) return {};
+  const auto kind = static_cast<RowKind>(row_key[kind_at]);
+  const bool has_version =
+      kind == RowKind::kChunk || kind == RowKind::kCollection || kind == RowKind::kElement || kind == RowKind::kBlock;
+  return has_version ? row_key.substr(0, end) : std::string_view();
+}
 }  // namespace
 
-storage::RowFamilies row_families() { return {&is_mortal_block, &family_under}; }
+storage::RowFamilies row_families() { return {&is_mortal_block, &family_under, &group_of_row}; }
 
 }  // namespace cairn::server

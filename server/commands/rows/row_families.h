@@ -1,4 +1,5 @@
 // Which rows the storage engine keeps in runs of their own: the sealed blocks of a keyspace with a retention.
+// It also learns here which rows form a group.
 #pragma once
 
 #include "storage/rows/row_family.h"
