@@ -46,7 +46,7 @@ void MergeCursor::seek_children(std::string_view key) {
 }
 
 // True: the row lies in an empty stretch, and the children stand behind that now.
-bool MergeCursor::leap(const Row& row, bool hidden) {
+[[gnu::always_inline]] inline bool MergeCursor::leap(const Row& row, bool hidden) {
   const bool deleted = hidden || row.kind == OpKind::kDelete;
   if (deleted && !page_->reaches(row.key)) return false;
   const Stretch* stretch = finder_->meet(row.key, deleted);
@@ -106,7 +106,7 @@ void MergeCursor::advance() {
   child.state = child.cursor->next();
   child.row = &child.cursor->row();
   child.shadowed = false;
-  if (rival_ == kNone || !before(winner_, rival_)) replay();
+  if (rival_ == kNone ? size() > 1 : !before(winner_, rival_)) replay();
 }
 
 void MergeCursor::replay() {
@@ -115,7 +115,7 @@ void MergeCursor::replay() {
     if (before(losers_[node], winner_)) std::swap(losers_[node], winner_);
   }
   rival_ = kNone;
-  if (winner_ != moved || size() < 2) return;
+  if (winner_ != moved) return;
   for (uint32_t node = (size() + moved) / 2; node > 0; node /= 2) {
     if (rival_ == kNone || before(losers_[node], rival_)) rival_ = losers_[node];
   }
@@ -134,7 +134,7 @@ CursorState MergeCursor::settle() {
       in_vain = newest_ >= memtables_;
     } else {
       newest_ = winner_;
-      const bool is_hidden = hidden(*child.row, in_vain);
+      const bool is_hidden = !prefixes_.empty() && hidden(*child.row, in_vain);
       if (finder_ != nullptr && finder_->exhausted()) return CursorState::kNeedsDisk;
       if (finder_ != nullptr && leap(*child.row, is_hidden)) continue;
       if (!is_hidden) {
