@@ -2,11 +2,13 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/codec.h"
+#include "base/key_place.h"
 #include "server/commands/field_expiries.h"
+#include "server/commands/rows/string_rows.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
-#include "storage/rows/row_page.h"
 
 namespace cairn::server {
 namespace {
@@ -50,33 +52,20 @@ void release_large_scratch() {
   for (std::string* memory : {&meta_key, &element_key, &own_value, &value}) (void)cleared(*memory);
 }
 
-std::string& editable_copy(const KeyAccess& key, size_t bytes_min) {
-  std::string& value = value_scratch();
-  value.reserve(std::max(bytes_min, key.meta().payload.size()));
-  value.assign(key.meta().payload);
-  if (value.size() < bytes_min) value.resize(bytes_min, '\0');
-  return value;
-}
-
-KeyState visit_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length,
-                      const std::function<void(std::string_view piece)>& piece) {
-  uint64_t bytes = 0;
-  const RowState scanned = ctx.rows.scan(prefix, [&](std::string_view, std::string_view chunk) {
-    bytes += chunk.size();
-    if (bytes <= length) piece(chunk);
-    return bytes <= length;
-  });
-  if (scanned == RowState::kNeedsRows) return KeyState::kNeedsRows;
-  return bytes == length ? KeyState::kFound : KeyState::kCorrupt;
-}
-
 KeyState read_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length, std::string_view& text) {
   if (!ctx.rows.take_memory(length)) return KeyState::kNeedsRows;
   std::string bytes;
   bytes.reserve(length);
-  const KeyState state = visit_chunks(ctx, prefix, length, [&](std::string_view piece) { bytes.append(piece); });
-  if (state == KeyState::kFound) text = ctx.rows.keep(std::move(bytes));
-  return state;
+  uint64_t seen = 0;
+  const RowState scanned = ctx.rows.scan(prefix, [&](std::string_view, std::string_view chunk) {
+    seen += chunk.size();
+    if (seen <= length) bytes.append(chunk);
+    return seen <= length;
+  });
+  if (scanned == RowState::kNeedsRows) return KeyState::kNeedsRows;
+  if (seen != length) return KeyState::kCorrupt;
+  text = ctx.rows.keep(std::move(bytes));
+  return KeyState::kFound;
 }
 
 KeyAccess::KeyAccess(EvalContext& ctx, std::string_view user_key, uint16_t slot)
@@ -137,20 +126,29 @@ KeyState KeyAccess::missed() {
   return KeyState::kAbsent;
 }
 
-KeyState KeyAccess::load_text() {
-  const KeyState state = load();
-  if (!chunked()) return state;
-  if (meta_.version == kChunksToCome) return KeyState::kNeedsRows;
-  return read_chunks(ctx_, rows_prefix(), meta_.count, meta_.payload);
+StringLayout KeyAccess::layout() const {
+  const std::optional<StringLayout> decoded = StringLayout::decode(meta_.payload);
+  CAIRN_ASSERT(chunked() && decoded);
+  return *decoded;
 }
 
-KeyState KeyAccess::visit_text(const std::function<void(std::string_view piece)>& piece) {
-  if (!chunked()) {
-    piece(meta_.payload);
-    return KeyState::kFound;
-  }
-  if (meta_.version == kChunksToCome) return KeyState::kNeedsRows;
-  return visit_chunks(ctx_, rows_prefix(), meta_.count, piece);
+KeyState KeyAccess::visit_part(size_t offset, size_t size, const PieceVisit& piece) {
+  if (chunked()) return StringRows(ctx_.rows, key_prefix(), layout()).visit(offset, size, piece);
+  if (size != 0) piece(offset, meta_.payload.substr(offset, size));
+  return KeyState::kFound;
+}
+
+KeyState KeyAccess::append_part(size_t offset, size_t size, std::string& out) {
+  if (size > kStringBytesMax) return KeyState::kTooLong;
+  const size_t start = out.size();
+  out.reserve(start + size + 2);  // The end of a bulk string may follow.
+  const auto append = [&](uint64_t at, std::string_view piece) {
+    out.resize(start + at - offset);
+    out.append(piece);
+  };
+  const KeyState state = visit_part(offset, size, std::ref(append));
+  out.resize(state == KeyState::kFound ? start + size : start);
+  return state;
 }
 
 KeyState KeyAccess::write_text() {
@@ -159,11 +157,12 @@ KeyState KeyAccess::write_text() {
     reply.bulk(meta_.payload);
     return KeyState::kFound;
   }
+  if (text_size() > kStringBytesMax) return KeyState::kTooLong;
   const size_t start = reply.size();
   if (WorkMemory* memory = ctx_.rows.work_memory; memory != nullptr && !memory->set_reply(start + text_size()))
     return KeyState::kNeedsRows;
   reply.begin_bulk(text_size());
-  const KeyState state = visit_text([&](std::string_view piece) { reply.raw(piece); });
+  const KeyState state = append_part(0, text_size(), reply.buffer());
   if (state == KeyState::kFound) {
     reply.end_bulk();
   } else {
@@ -177,70 +176,12 @@ KeyState KeyAccess::read_part(size_t offset, size_t size, std::string_view& part
     part = meta_.payload.substr(offset, size);
     return KeyState::kFound;
   }
-  if (meta_.version == kChunksToCome) return KeyState::kNeedsRows;
-  if (size == 0) return KeyState::kFound;
-  const auto first = static_cast<uint32_t>(offset / meta_.chunk_bytes);
-  const size_t skipped = offset - size_t{first} * meta_.chunk_bytes;
-  storage::RowPage page;
-  page.prefix = rows_prefix();
-  page.start_after = page.prefix;
-  put_big_u32(page.start_after, first);
-  page.start_included = true;
-  page.rows_max = (skipped + size + meta_.chunk_bytes - 1) / meta_.chunk_bytes;
+  if (size > kStringBytesMax) return KeyState::kTooLong;
   if (!ctx_.rows.take_memory(size)) return KeyState::kNeedsRows;
   std::string text;
-  text.reserve(page.rows_max * meta_.chunk_bytes);
-  RowView::PageEnd end;
-  const RowState scanned = ctx_.rows.page(
-      page,
-      [&](std::string_view, std::string_view chunk) {
-        text.append(chunk);
-        return text.size() < skipped + size;
-      },
-      end);
-  if (scanned == RowState::kNeedsRows) return KeyState::kNeedsRows;
-  if (text.size() < skipped + size) return KeyState::kCorrupt;
-  part = ctx_.rows.keep(std::move(text)).substr(skipped, size);
-  return KeyState::kFound;
-}
-
-bool KeyAccess::can_put_part(size_t offset, size_t size) const {
-  const size_t gap = offset - std::min(offset, meta_.count);
-  return chunked() && size > 0 && gap + size <= ctx_.rows.whole_bytes_max();
-}
-
-KeyState KeyAccess::put_part(size_t offset, std::string_view bytes) {
-  if (offset > meta_.count) {
-    bytes = ctx_.rows.keep(std::string(offset - meta_.count, '\0').append(bytes));
-    offset = meta_.count;
-  }
-  const size_t chunk_bytes = meta_.chunk_bytes, end = offset + bytes.size(), length = std::max(meta_.count, end);
-  // What stands in the first and in the last chunk before and behind the new bytes.
-  const size_t start = offset / chunk_bytes * chunk_bytes;
-  const size_t stop = std::min(length, (end + chunk_bytes - 1) / chunk_bytes * chunk_bytes);
-  std::string_view before, behind;
-  KeyState state = read_part(start, offset - start, before);
-  if (state == KeyState::kFound && end < stop) state = read_part(end, stop - end, behind);
-  if (state != KeyState::kFound) return state;
-  std::string& chunk = cleared(scratch().own_value);
-  std::string row_key(rows_prefix());
-  const size_t number_at = row_key.size();
-  for (size_t at = start; at < stop; at += chunk_bytes) {
-    chunk.clear();
-    const size_t chunk_end = std::min(at + chunk_bytes, stop);
-    if (at < offset) chunk.append(before);
-    const size_t from = std::max(at, offset), to = std::min(chunk_end, end);
-    chunk.append(bytes.substr(from - offset, to - from));
-    if (chunk_end > end) chunk.append(behind);
-    row_key.resize(number_at);
-    put_big_u32(row_key, static_cast<uint32_t>(at / chunk_bytes));
-    ctx_.rows.put(row_key, chunk);
-  }
-  chunk.clear();
-  append_chunked_meta(chunk, meta_.expire_ms, meta_.version, length, meta_.chunk_bytes);
-  ctx_.rows.put(meta_key_, chunk);  // behind the chunks: it says that they belong to a string
-  meta_.count = length;
-  return KeyState::kFound;
+  const KeyState state = append_part(offset, size, text);
+  if (state == KeyState::kFound) part = ctx_.rows.keep(std::move(text));
+  return state;
 }
 
 std::string_view KeyAccess::rows_prefix() {
@@ -255,9 +196,14 @@ std::string_view KeyAccess::rows_prefix() {
   return prefix;
 }
 
+// drop_rows() needs the layout of a string after its meta row has been written.
+void KeyAccess::keep_layout() {
+  if (chunked()) meta_.payload = ctx_.rows.keep(std::string(meta_.payload));
+}
+
 void KeyAccess::drop_rows() {
   if (!found_ || !meta_.has_more_rows()) return;
-  ctx_.rows.remove_prefix(rows_prefix());
+  chunked() ? StringRows(ctx_.rows, key_prefix(), layout()).remove_all() : ctx_.rows.remove_prefix(rows_prefix());
   if (ctx_.rows.has_marks(key_prefix())) ctx_.rows.remove(mark_row(key_prefix()));
   if (meta_.first_due.ms != 0)
     ctx_.rows.remove_prefix(sharding::version_prefix(key_prefix(), sharding::RowKind::kCollection, meta_.version));
@@ -271,6 +217,7 @@ void KeyAccess::drop_rows() {
 
 void KeyAccess::drop() {
   if (loaded_ && !found_) return;
+  keep_layout();
   ctx_.rows.remove(meta_key_);
   drop_rows();
   found_ = false;
@@ -287,12 +234,37 @@ void KeyAccess::put_meta(std::string_view value) {
   if (std::exchange(new_, false)) notify(ctx_, kNewKeyEvent, "new", user_key_);
 }
 
+// CAIRN.RANGE takes the values of a page of keys from their meta rows, and needs a request for each other value.
+bool KeyAccess::may_store_apart() const { return !is_ordered(ctx_.keyspace) && !is_compound(ctx_.keyspace); }
+
+// The chunks share the log entry of their command. They take the place of the old ones if those are few.
+void KeyAccess::put_apart(std::string_view text, uint64_t expire_ms) {
+  StringLayout next{.length = text.size(), .chunk_bytes = StringSizes(ctx_.rows).chunk_bytes()};
+  std::optional<StringRows> old;
+  if (chunked()) old.emplace(ctx_.rows, key_prefix(), layout());
+  const bool in_place = old && old->are_few();
+  next.version = in_place ? meta_.version : ctx_.rows.next_version(key_prefix());
+  StringRows rows(ctx_.rows, key_prefix(), next);
+  for (uint64_t number = 0; number < next.chunks(); ++number)
+    rows.put_chunk(number, text.substr(number * next.chunk_bytes, next.chunk_bytes));
+  std::string& value = cleared(scratch().own_value);
+  next.append_meta_row(value, expire_ms);
+  put_meta(value);
+  if (in_place) return old->remove_from(next.chunks());
+  drop_rows();
+  mark_key(ctx_, key_prefix());
+}
+
 void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_t expire_ms) {
   std::string& value = cleared(scratch().own_value);
   const size_t size = head.size() + tail.size();
-  if (size > ctx_.rows.whole_bytes_max()) {
+  const StringSizes sizes(ctx_.rows);
+  keep_layout();
+  if (size > sizes.entry_max) {
     const ChunksWritten chunks = ctx_.rows.write_chunks(key_prefix(), 0, head, tail);
     append_chunked_meta(value, expire_ms, chunks.version, size, chunks.chunk_bytes);
+  } else if (size > sizes.written_inline_max() && sizes.enabled && may_store_apart()) {
+    return put_apart(tail.empty() ? head : ctx_.rows.keep(std::string(head).append(tail)), expire_ms);
   } else {
     append_meta_header(value, Encoding::kString, expire_ms);
     put_raw(value, head);
@@ -300,17 +272,17 @@ void KeyAccess::put_string(std::string_view head, std::string_view tail, uint64_
   }
   put_meta(value);
   drop_rows();
-  if (size > ctx_.rows.whole_bytes_max()) mark_key(ctx_, key_prefix());
+  if (size > sizes.entry_max) mark_key(ctx_, key_prefix());
 }
 
 void KeyAccess::set_expiry(uint64_t expire_ms) {
+  const StringSizes sizes(ctx_.rows);
+  if (meta_.encoding == Encoding::kString && text_size() > sizes.changed_inline_max() && sizes.enabled &&
+      may_store_apart())
+    return put_apart(meta_.payload, expire_ms);
   std::string& value = cleared(scratch().own_value);
-  if (chunked()) {
-    append_chunked_meta(value, expire_ms, meta_.version, meta_.count, meta_.chunk_bytes);
-  } else {
-    append_meta_header(value, meta_.encoding, expire_ms, meta_.long_values);
-    value.append(meta_.payload);
-  }
+  append_meta_header(value, meta_.encoding, expire_ms, meta_.long_values);
+  value.append(meta_.payload);
   ctx_.rows.put(meta_key_, value);
 }
 

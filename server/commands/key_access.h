@@ -9,7 +9,9 @@
 
 #include "server/commands/command.h"
 #include "server/commands/events.h"
+#include "server/commands/rows/key_state.h"
 #include "server/commands/rows/row_format.h"
+#include "server/commands/rows/string_layout.h"
 
 namespace cairn::server {
 
@@ -19,11 +21,8 @@ inline constexpr std::string_view kStringTooLong = "ERR string exceeds maximum a
 inline constexpr std::string_view kSyntaxError = "ERR syntax error";
 inline constexpr std::string_view kWouldOverflow = "ERR increment or decrement would overflow";
 inline constexpr std::string_view kCorruptRow = "ERR the stored row of this key is of an unknown format";
-
-enum class [[nodiscard]] KeyState : uint8_t{
-    kFound, kAbsent, kNeedsRows,
-    kCorrupt,  // the evaluator answers kCorruptRow and leaves the row alone
-};
+inline constexpr std::string_view kTooLongToRead =
+    "ERR a command reads at most 33554432 bytes of a string at once; read this bitmap in parts with GETRANGE";
 
 // While it lives, the keys that are loaded are asked for, or are not: only then do they count as hits and misses, and
 // an absent one sends `keymiss`. A command that writes asks for its sources.
@@ -50,40 +49,41 @@ class KeyAccess {
   // For commands with several keys: in a `sharding: whole` keyspace each has a slot of its own.
   KeyAccess(EvalContext& ctx, std::string_view user_key);
 
-  // Reads the meta row. A key that is due is deleted here, and absent. Of a string in chunks meta().payload is empty.
-  // So are the due fields of a hash.
+  // Reads the meta row. A key that is due is deleted here, and absent. So are the due fields of a hash.
   KeyState load();
   // The same, but it deletes at most so many fields. Others may still be due.
   KeyState load_expiring(size_t fields_max);
   // Reads the meta row of a key that the command does not hold, and so writes nothing.
   KeyState peek();
-  // The same, and the text of a string in chunks with it.
-  KeyState load_text();
   bool found() const { return found_; }
   // The row as loaded; of an absent key: an empty string without expiry. Its payload stays valid until the evaluation
   // ends or the row is written.
   const MetaRow& meta() const { return meta_; }
   bool exploded() const { return found_ && meta_.is_exploded(); }
   bool chunked() const { return found_ && meta_.encoding == Encoding::kChunkedString; }
-  // Bytes [offset, offset + size) of a loaded string, which has them. kFound or kNeedsRows, or kCorrupt.
-  KeyState read_part(size_t offset, size_t size, std::string_view& part);
-  // Calls `piece` with the bytes of a loaded string from the first to the last, a chunk at a time: they are never all
-  // in memory. kFound, or kNeedsRows or kCorrupt after some of them.
-  KeyState visit_text(const std::function<void(std::string_view piece)>& piece);
-  // Appends the whole text of a loaded string to the reply. kFound; kNeedsRows or kCorrupt: nothing was appended.
-  KeyState write_text();
-  // Whether put_part() is the better way: a string in chunks, and no more new bytes than a string in one row has.
-  bool can_put_part(size_t offset, size_t size) const;
-  // Writes `bytes` at `offset` of a loaded string, where they may go beyond its end: only the chunks that change.
-  // Zero bytes fill a gap. kFound, kNeedsRows or kCorrupt. Requires: chunked().
-  KeyState put_part(size_t offset, std::string_view bytes);
+  // Requires: chunked(), and meta().payload is valid.
+  StringLayout layout() const;
+
+  // The next five functions read a loaded string, which has the bytes [offset, offset + size). They return kFound,
+  // kNeedsRows or kCorrupt. All but visit_part() return kTooLong for more than kStringBytesMax.
+  //
+  // Calls `piece` with the stored bytes in ascending order. The bytes between the pieces are zero.
+  KeyState visit_part(size_t offset, size_t size, const PieceVisit& piece);
+  KeyState append_part(size_t offset, size_t size, std::string& out);
+  KeyState read_part(size_t offset, size_t size, std::string_view& part);  // `part` is valid as meta().payload is.
+  KeyState read_text(std::string_view& text) {
+    if (chunked()) return read_part(0, meta_.count, text);
+    text = meta_.payload;
+    return KeyState::kFound;
+  }
+  KeyState write_text();  // Appends the whole text to the reply, or nothing.
+
   // Of a string, in chunks or not; 0: absent.
   size_t text_size() const { return chunked() ? meta_.count : meta_.payload.size(); }
   // The size of the meta row's value. Requires: found().
   size_t meta_bytes() const {
-    constexpr size_t kHeaderBytes = 2, kChunkReferenceBytes = 20;
-    return kHeaderBytes + (meta_.expire_ms != 0 ? sizeof meta_.expire_ms : 0) +
-           (chunked() ? kChunkReferenceBytes : meta_.payload.size());
+    constexpr size_t kHeaderBytes = 2;
+    return kHeaderBytes + (meta_.expire_ms != 0 ? sizeof meta_.expire_ms : 0) + meta_.payload.size();
   }
   std::string_view meta_key() const { return meta_key_; }
   std::string_view user_key() const { return user_key_; }
@@ -101,7 +101,8 @@ class KeyAccess {
   void put_string(std::string_view head, std::string_view tail, uint64_t expire_ms);
   // Writes the meta row. `value` must not point into the scratch of this class.
   void put_meta(std::string_view value);
-  // Writes the meta row with another expiry and the same payload. Requires: found().
+  // Gives the key another expiry. A large string leaves its meta row, so that the next time is cheap.
+  // Requires: found().
   void set_expiry(uint64_t expire_ms);
 
   // What the chunk rows of a string or the element rows of a hash begin with. Requires: meta().has_more_rows(). Valid
@@ -111,7 +112,10 @@ class KeyAccess {
   std::string_view element_key(uint64_t version, std::string_view field);
 
  private:
+  void keep_layout();
   void drop_rows();
+  bool may_store_apart() const;
+  void put_apart(std::string_view text, uint64_t expire_ms);
   KeyState missed();
 
   EvalContext& ctx_;
@@ -127,9 +131,6 @@ class KeyAccess {
 // Whoever gives a key its first rows beside the meta row calls this (RowView::has_marks()).
 void mark_key(EvalContext& ctx, std::string_view key_prefix);
 
-// The bytes of the text of `length` bytes whose chunk rows begin with `prefix`, as KeyAccess::visit_text().
-KeyState visit_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length,
-                      const std::function<void(std::string_view piece)>& piece);
 // The text of `length` bytes whose chunk rows begin with `prefix`. kFound, kNeedsRows or kCorrupt; valid until the
 // evaluation ends.
 KeyState read_chunks(EvalContext& ctx, std::string_view prefix, uint64_t length, std::string_view& text);
@@ -140,8 +141,6 @@ std::string& value_scratch();
 // Frees this thread's scratch memory where a large value has made it grow. Call it after an evaluation, because the
 // memory budget no longer counts that value then.
 void release_large_scratch();
-// The string of a loaded key in value_scratch(), to be edited; zero bytes fill it up to `bytes_min`.
-std::string& editable_copy(const KeyAccess& key, size_t bytes_min);
 
 inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
   ctx.reply.error(error);
@@ -186,6 +185,7 @@ using Answered = std::optional<EvalStatus>;
 inline Answered go_on(EvalContext& ctx, KeyState state) {
   if (state == KeyState::kNeedsRows) return EvalStatus::kNeedsRows;
   if (state == KeyState::kCorrupt) return fail(ctx, kCorruptRow);
+  if (state == KeyState::kTooLong) return fail(ctx, kTooLongToRead);
   return std::nullopt;
 }
 // Goes on with a key that is found or absent.
@@ -197,10 +197,9 @@ inline Answered load_string(EvalContext& ctx, KeyAccess& key) {
   return answered;
 }
 // The same, with the text.
-inline Answered load_text(EvalContext& ctx, KeyAccess& key) {
-  Answered answered = go_on(ctx, key.load_text());
-  if (!answered && key.meta().type() != ValueType::kString) answered = fail(ctx, kWrongType);
-  return answered;
+inline Answered load_text(EvalContext& ctx, KeyAccess& key, std::string_view& text) {
+  const Answered answered = load_string(ctx, key);
+  return answered ? answered : go_on(ctx, key.read_text(text));
 }
 // Whether a key that is overwritten may have to be read: for its element rows, or for the event `new`.
 inline bool may_need_old_row(EvalContext& ctx, const KeyAccess& key) {

@@ -43,8 +43,9 @@ bool add_block_bytes(RowView& rows, const KeyAccess& key, const SizeEstimate& ho
 std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& how) {
   size_t bytes = key.meta_key().size() + key.meta_bytes() + how.row_overhead;
   if (key.chunked()) {
-    const size_t chunks = (key.text_size() + key.meta().chunk_bytes - 1) / key.meta().chunk_bytes;
-    bytes += key.text_size() + chunks * (key.rows_prefix().size() + 4 + how.row_overhead);
+    const StringLayout layout = key.layout();
+    bytes += layout.stored_bytes_max() +
+             (layout.chunks() + layout.patches) * (key.rows_prefix().size() + 4 + how.row_overhead);
   } else if (key.meta().has_more_rows()) {
     // They are in the order of a hash, so that the first ones stand for all.
     storage::RowPage page;

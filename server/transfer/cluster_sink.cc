@@ -12,6 +12,17 @@ namespace {
 bool goes_by_rpush(const Piece& piece) {
   return piece.value.type == ValueType::kList || piece.value.type == ValueType::kJson;
 }
+
+// SETBIT gives the bitmap its length, for SETRANGE cannot make a string so long.
+std::vector<Request> commands_for_bitmap(const Piece& piece) {
+  const rdb::Value& value = piece.value;
+  std::vector<Request> out;
+  if (piece.first())
+    out.emplace_back().add({"SETBIT", piece.key.name, std::to_string(8 * value.bitmap_bytes - 1), "0"});
+  for (size_t i = 0; i < value.items.size(); ++i)
+    out.emplace_back().add({"SETRANGE", piece.key.name, std::to_string(value.offsets[i]), value.items[i]});
+  return out;
+}
 }  // namespace
 
 std::vector<Request> commands_for(const Piece& piece) {
@@ -21,7 +32,10 @@ std::vector<Request> commands_for(const Piece& piece) {
   std::vector<std::string> scored;
   size_t at = 0;
   switch (value.type) {
-    case ValueType::kString: out.emplace_back().add({"SET", key}, value.items); break;
+    case ValueType::kString:
+      if (value.bitmap_bytes != 0) return commands_for_bitmap(piece);
+      out.emplace_back().add({"SET", key}, value.items);
+      break;
     case ValueType::kJson:
     case ValueType::kList: out.emplace_back().add({"RPUSH", key}, value.items); break;
     case ValueType::kSet: out.emplace_back().add({"SADD", key}, value.items); break;

@@ -35,8 +35,10 @@ class MemoryRows final : public server::RowView {
 
   uint64_t now = 1'700'000'000'000;  // ms
   bool cold = false;                 // every row must be fetched once before it can be read
-  size_t warm_reads = 0;        // so many are served before `cold` holds: a cache may drop a row during an evaluation
-  size_t effect_bytes = 0;      // of puts, since begin()
+  size_t warm_reads = 0;    // so many are served before `cold` holds: a cache may drop a row during an evaluation
+  size_t effect_bytes = 0;  // of puts, since begin()
+  size_t read_bytes = 0;    // of values, since begin()
+  size_t removed_prefixes = 0;
   bool knows_exploded = false;  // answer may_be_exploded() exactly
   uint64_t whole_max = ~0ull;   // longer strings are written in chunks
   uint32_t chunk_bytes = 16;
@@ -47,7 +49,7 @@ class MemoryRows final : public server::RowView {
   void begin() {
     undo_.clear();
     drop_kept();
-    effect_bytes = 0;
+    effect_bytes = read_bytes = 0;
     version_before_ = version_;
     random_before_ = random_;
   }
@@ -75,6 +77,7 @@ class MemoryRows final : public server::RowView {
     if (miss(row_key)) return {server::RowState::kNeedsRows, {}};
     const auto it = rows_.find(row_key);
     if (it == rows_.end()) return {server::RowState::kAbsent, {}};
+    read_bytes += it->second.size();
     return {server::RowState::kFound, it->second};
   }
   server::RowState page(const storage::RowPage& page,
@@ -85,6 +88,7 @@ class MemoryRows final : public server::RowView {
     while (page.reverse && it != rows_.begin() && page.reaches((--it)->first) && !page.full(rows, bytes)) {
       ++rows;
       end.reached = it->first;
+      read_bytes += it->second.size();
       if (!visit(it->first, page.cut(it->second))) return server::RowState::kFound;
     }
     for (; !page.reverse && it != rows_.end() && page.reaches(it->first) && !page.full(rows, bytes);) {
@@ -96,6 +100,7 @@ class MemoryRows final : public server::RowView {
         ++rows;
         bytes += it->first.size() + page.cut(it->second).size();
         end.reached = it->first;
+        read_bytes += it->second.size();
         if (!visit(it->first, page.cut(it->second))) return server::RowState::kFound;
       }
       ++it;
@@ -156,6 +161,7 @@ class MemoryRows final : public server::RowView {
     rows_.erase(it);
   }
   void remove_prefix(std::string_view prefix) override {
+    ++removed_prefixes;
     auto it = rows_.lower_bound(prefix);
     while (it != rows_.end() && it->first.starts_with(prefix)) {
       if (recording) undo_.emplace_back(it->first, it->second);

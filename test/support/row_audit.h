@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/commands/rows/row_format.h"
+#include "server/commands/rows/string_layout.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::test {
@@ -23,6 +24,7 @@ class RowAudit {
         key->kind == sharding::RowKind::kBlock)
       versions_.insert(key->version);
     if (key->kind == sharding::RowKind::kChunk) chunks_.insert({key->owner, key->version});
+    if (key->kind == sharding::RowKind::kChunk) ++chunk_rows_;
     if (server::ElementValue field; key->kind == sharding::RowKind::kElement &&
                                     decode_element(server::Encoding::kExplodedHash, value, field) && field.chunked)
       named_.insert({key->version, field.version});
@@ -38,7 +40,13 @@ class RowAudit {
   void end_key(const server::MetaRow& meta) {
     versions_.erase(meta.version);
     if (!versions_.empty()) problem_ = "nobody owns some rows of " + user_key_;
-    if (meta.encoding == server::Encoding::kChunkedString) named_.insert({0, meta.version});
+    if (meta.encoding == server::Encoding::kChunkedString) {
+      const server::StringLayout layout = server::StringLayout::decode(meta.payload).value();
+      const uint64_t rows = layout.chunks() + layout.patches;
+      if (rows != 0) named_.insert({0, meta.version});
+      if (rows != chunk_rows_) problem_ = "the meta row miscounts the chunks of " + user_key_;
+    }
+    chunk_rows_ = 0;
     if (!std::ranges::includes(named_, chunks_)) problem_ = "nobody owns some chunks of " + user_key_;
     if (!std::ranges::includes(chunks_, named_)) problem_ = "chunks are missing of " + user_key_;
     if (marked_ != meta.has_more_rows()) problem_ = (marked_ ? "a mark is left of " : "no row marks ") + user_key_;
@@ -51,6 +59,7 @@ class RowAudit {
   std::string user_key_, problem_;
   std::set<uint64_t> versions_;
   std::set<std::pair<uint64_t, uint64_t>> chunks_, named_;  // The owner and the version of each long value.
+  uint64_t chunk_rows_ = 0;
   bool marked_ = false;
 };
 

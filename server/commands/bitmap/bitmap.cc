@@ -1,17 +1,16 @@
 // Strings as rows of bits, the most significant bit of each byte first.
 #include <algorithm>
-#include <array>
 #include <bit>
 #include <cstring>
 #include <functional>
 #include <limits>
 #include <vector>
 
-#include "base/codec.h"
 #include "server/commands/arguments.h"
+#include "server/commands/bitmap/bit_count.h"
 #include "server/commands/bitmap/bitmap_commands.h"
-#include "server/commands/bitmap/touched_chunks.h"
 #include "server/commands/eviction.h"
+#include "server/commands/string/string_editor.h"
 
 namespace cairn::server {
 namespace {
@@ -26,10 +25,8 @@ bool bit_at(std::string_view text, uint64_t offset) {
   return byte < text.size() && (byte_at(text, byte) >> (7 - offset % 8) & 1) != 0;
 }
 
-void set_bit(std::string& text, uint64_t offset, bool on) {
-  char& byte = text[offset / 8];
-  const int mask = 1 << (7 - offset % 8);
-  byte = static_cast<char>(on ? byte | mask : byte & ~mask);
+uint64_t bitmap_bytes_max(const RowView& rows) {
+  return rows.level >= kSparseStringsLevel ? kBitmapBytesMax : kStringBytesMax;
 }
 
 // `unit` 0: a plain offset. Else "#3" is the third field of so many bits; Redis lets the product wrap around.
@@ -38,7 +35,7 @@ bool read_offset(EvalContext& ctx, std::string_view text, int unit, uint64_t& of
   int64_t value = 0;
   if (!read_integer(ctx, text.substr(in_units ? 1 : 0), value, kBadOffset)) return false;
   if (in_units) value = static_cast<int64_t>(static_cast<uint64_t>(value) * static_cast<uint64_t>(unit));
-  if (value < 0 || static_cast<size_t>(value / 8) >= kStringBytesMax) {
+  if (value < 0 || static_cast<size_t>(value / 8) >= bitmap_bytes_max(ctx.rows)) {
     ctx.reply.error(kBadOffset);
     return false;
   }
@@ -48,14 +45,7 @@ bool read_offset(EvalContext& ctx, std::string_view text, int unit, uint64_t& of
 
 int64_t count_bits(std::string_view text, int64_t first, int64_t last) {
   const auto begin = static_cast<size_t>(first / 8), end = static_cast<size_t>(last / 8) + 1;
-  int64_t count = 0;
-  size_t at = begin;
-  for (; at + 8 <= end; at += 8) {
-    uint64_t word = 0;
-    std::memcpy(&word, text.data() + at, 8);
-    count += std::popcount(word);
-  }
-  for (; at < end; ++at) count += std::popcount(byte_at(text, at));
+  const auto count = static_cast<int64_t>(count_set_bits(text.substr(begin, end - begin)));
   const unsigned before = byte_at(text, begin) >> (8 - first % 8);
   const unsigned behind = byte_at(text, end - 1) & ((1u << (7 - last % 8)) - 1);
   return count - std::popcount(before) - std::popcount(behind);
@@ -96,122 +86,42 @@ Positions bits_within(const Positions& range, size_t size, bool bits) {
   return {part.start * 8, part.end * 8 + 7};
 }
 
-// `visit(text, base, bits)` gets the bits `part` of a loaded string in pieces, until it returns false. `base` is the
-// bit at which `text` begins, and `bits` count from there. Pieces grow, because a command runs again for each fetch.
+// `visit(text, base, bits)` gets the stored pieces of the bits `part` of a loaded string. All other bits are clear.
+// `base` is the bit at which `text` begins, and `bits` count from there.
 template <class Visit>
 Answered visit_bits(EvalContext& ctx, KeyAccess& key, Positions part, Visit visit) {
-  constexpr size_t kFirstPieceBytes = size_t{64} << 10, kPieceGrowth = 8;
-  for (size_t most = kFirstPieceBytes; !part.empty(); most *= kPieceGrowth) {
-    const int64_t base = part.start / 8 * 8;
-    const size_t size = std::min(most, static_cast<size_t>(part.end - base) / 8 + 1);
-    if (!ctx.rows.work.spend(WorkBudget::of_scanned(size))) return EvalStatus::kNeedsRows;
-    std::string_view text;
-    if (const Answered answered = go_on(ctx, key.read_part(static_cast<size_t>(base / 8), size, text))) return answered;
-    const int64_t behind = base + 8 * static_cast<int64_t>(size);
-    if (!visit(text, base, Positions{part.start - base, std::min(part.end, behind - 1) - base})) break;
-    part.start = behind;
-  }
-  return std::nullopt;
-}
-
-// ---- BITOP ----
-
-// From kOne on they need kLaterCommandsLevel. From kDiff on they set the first source against the union of the others.
-enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr };
-constexpr auto kBitOpNames =
-    std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
-
-// `combine(mine, theirs)` gets eight bytes of `into` and of `piece` at a time, from the first on. Zeros fill the last.
-template <class Combine>
-void combine_bytes(char* into, std::string_view piece, Combine combine) {
-  const auto step = [&](size_t at, size_t bytes) {
-    uint64_t mine = 0, theirs = 0;
-    std::memcpy(&mine, into + at, bytes);
-    std::memcpy(&theirs, piece.data() + at, bytes);
-    mine = combine(mine, theirs);
-    std::memcpy(into + at, &mine, bytes);
+  if (part.empty()) return std::nullopt;
+  const auto first = static_cast<uint64_t>(part.start / 8), size = static_cast<uint64_t>(part.end / 8) + 1 - first;
+  const uint64_t stored = key.chunked() ? std::min(size, key.layout().stored_bytes_max()) : size;
+  if (!ctx.rows.work.spend(WorkBudget::of_scanned(stored))) return EvalStatus::kNeedsRows;
+  const auto see = [&](uint64_t offset, std::string_view text) {
+    const auto base = static_cast<int64_t>(8 * offset);
+    visit(text, base,
+          Positions{std::max(part.start, base) - base, std::min(part.end - base, 8 * std::ssize(text) - 1)});
   };
-  size_t at = 0;
-  for (; at + sizeof(uint64_t) <= piece.size(); at += sizeof(uint64_t)) step(at, sizeof(uint64_t));
-  if (at < piece.size()) step(at, piece.size() - at);
+  return go_on(ctx, key.visit_part(first, size, std::ref(see)));
 }
 
-// `piece` is folded into the bytes of `result` from `at` on, which has them. For kOne, `seen` has the bits of all
-// sources so far. For the operators behind it, `piece` is of the first source, and `result` has the union.
-void fold_piece(BitOp op, std::string& result, std::string& seen, size_t at, std::string_view piece) {
-  char* into = result.data() + at;
-  switch (op) {
-    case BitOp::kAnd:
-    case BitOp::kAndOr: return combine_bytes(into, piece, std::bit_and());
-    case BitOp::kOr: return combine_bytes(into, piece, std::bit_or());
-    case BitOp::kXor: return combine_bytes(into, piece, std::bit_xor());
-    case BitOp::kNot: return combine_bytes(into, piece, [](uint64_t, uint64_t source) { return ~source; });
-    case BitOp::kDiff:
-      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return first & ~others; });
-    case BitOp::kDiff1:
-      return combine_bytes(into, piece, [](uint64_t others, uint64_t first) { return others & ~first; });
-    case BitOp::kOne:
-      combine_bytes(into, piece, [&, next = at](uint64_t once, uint64_t source) mutable {
-        const auto earlier = get_fixed<uint64_t>(&seen[std::exchange(next, next + sizeof once)]);
-        return (once & ~source) | (source & ~earlier);
-      });
-      return combine_bytes(seen.data() + at, piece, std::bit_or());
+// Goes on with the first bit of `part` that is like `bit`, or -1. It reads in steps that grow, because a command runs
+// again for each fetch.
+Answered search_bit(EvalContext& ctx, KeyAccess& key, Positions part, bool bit, int64_t& found) {
+  constexpr int64_t kFirstStepBits = int64_t{8} * 64 << 10, kStepGrowth = 8;
+  found = -1;
+  for (int64_t most = kFirstStepBits; found < 0 && !part.empty(); most *= kStepGrowth) {
+    const Positions step{part.start, std::min(part.end, part.start + most - 1)};
+    int64_t next = step.start;
+    const auto pass_gap = [&](int64_t end) {
+      if (found < 0 && !bit && next < end) found = next;
+    };
+    const auto search = [&](std::string_view text, int64_t base, Positions piece) {
+      pass_gap(base + piece.start);
+      next = base + piece.end + 1;
+      if (const int64_t at = found < 0 ? find_bit(text, piece.start, piece.end, bit) : -1; at >= 0) found = base + at;
+    };
+    if (const Answered answered = visit_bits(ctx, key, step, search)) return answered;
+    pass_gap(step.end + 1);
+    part.start = step.end + 1;
   }
-}
-
-// The text of a source is folded into `result`, as if zero bytes followed it.
-Answered fold(EvalContext& ctx, BitOp op, std::string& result, std::string& seen, std::string_view source) {
-  KeyAccess key(ctx, source);
-  if (const Answered answered = load_key(ctx, key)) return answered;
-  size_t at = 0;
-  const KeyState state = key.visit_text([&](std::string_view piece) {
-    fold_piece(op, result, seen, at, piece);
-    at += piece.size();
-  });
-  if (op == BitOp::kAnd || op == BitOp::kAndOr || op == BitOp::kDiff)
-    std::fill(result.begin() + static_cast<std::ptrdiff_t>(at), result.end(), '\0');
-  return go_on(ctx, state);
-}
-
-// The sources whose bits count. A second time changes nothing, or undoes the first with XOR and ONE.
-std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
-  std::vector<std::string_view> sorted(keys.begin(), keys.end()), counting;
-  std::sort(sorted.begin(), sorted.end());
-  for (auto at = sorted.begin(); at != sorted.end();) {
-    const auto end = std::find_if(at, sorted.end(), [&](std::string_view key) { return key != *at; });
-    if (op != BitOp::kXor || (end - at) % 2 == 1) counting.push_back(*at);
-    if (op == BitOp::kOne && end - at > 1) counting.push_back(*at);
-    at = end;
-  }
-  return counting;
-}
-
-// One source after another: of long ones only the result is in memory.
-Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, std::string& result) {
-  const bool first_apart = op >= BitOp::kDiff;
-  const BitOp of_others = first_apart ? BitOp::kOr : op;
-  std::string seen(op == BitOp::kOne ? result.size() + sizeof(uint64_t) : 0, '\0');
-  for (const std::string_view source : counting_sources(of_others, sources.subspan(first_apart ? 1 : 0))) {
-    if (const Answered answered = fold(ctx, of_others, result, seen, source)) return answered;
-  }
-  return first_apart ? fold(ctx, op, result, seen, sources[0]) : std::nullopt;
-}
-
-// Goes on with the length of the longest source. All rows are asked for together.
-Answered longest_source(EvalContext& ctx, Argv keys, size_t& longest) {
-  const Asking asking(ctx);
-  bool needs_rows = false;
-  std::string_view error;
-  for (const std::string_view user_key : keys) {
-    KeyAccess key(ctx, user_key);
-    const KeyState state = key.load();
-    needs_rows = needs_rows || state == KeyState::kNeedsRows;
-    if (error.empty() && state == KeyState::kCorrupt) error = kCorruptRow;
-    if (error.empty() && key.meta().type() != ValueType::kString) error = kWrongType;
-    longest = std::max(longest, key.text_size());
-  }
-  if (needs_rows) return EvalStatus::kNeedsRows;
-  if (!error.empty()) return fail(ctx, error);
   return std::nullopt;
 }
 
@@ -226,6 +136,9 @@ struct FieldOp {
   int bits = 0;
   uint64_t offset = 0;
   int64_t operand = 0;
+
+  uint64_t end() const { return offset + static_cast<uint64_t>(bits); }
+  ByteRange bytes() const { return {offset / 8, pieces_for(end(), 8) - offset / 8, kind != Kind::kGet}; }
 };
 
 // False: an error was written.
@@ -289,15 +202,25 @@ uint64_t extended(const FieldOp& op, uint64_t bits) {
   return bits << unused >> unused;
 }
 
-uint64_t read_bit_field(std::string_view text, const FieldOp& op) {
+uint64_t read_bit_field(StringEditor& text, const FieldOp& op) {
   uint64_t bits = 0;
-  for (int i = 0; i < op.bits; ++i) bits = bits << 1 | (bit_at(text, op.offset + static_cast<uint64_t>(i)) ? 1 : 0);
+  for (uint64_t at = op.offset; at < op.end();) {
+    const unsigned byte = static_cast<uint8_t>(text.byte_at(at / 8));
+    for (const uint64_t stop = std::min(op.end(), at / 8 * 8 + 8); at < stop; ++at)
+      bits = bits << 1 | (byte >> (7 - at % 8) & 1);
+  }
   return extended(op, bits);
 }
 
-void write_field(std::string& text, const FieldOp& op, uint64_t value) {
-  for (int i = 0; i < op.bits; ++i) {
-    set_bit(text, op.offset + static_cast<uint64_t>(i), (value >> (op.bits - 1 - i) & 1) != 0);
+void write_field(StringEditor& text, const FieldOp& op, uint64_t value) {
+  for (uint64_t at = op.offset; at < op.end();) {
+    const uint64_t place = at / 8;
+    char byte = text.byte_at(place);
+    for (; at < op.end() && at / 8 == place; ++at) {
+      const int mask = 1 << (7 - at % 8);
+      byte = static_cast<char>((value >> (op.end() - 1 - at) & 1) != 0 ? byte | mask : byte & ~mask);
+    }
+    text.write(place, {&byte, 1});
   }
 }
 
@@ -335,7 +258,7 @@ std::optional<uint64_t> new_value(const FieldOp& op, uint64_t old) {
 
 enum class FieldResult : uint8_t { kNotWritten, kSame, kChanged };
 
-FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op) {
+FieldResult run_field_op(RespWriter& reply, StringEditor& text, const FieldOp& op) {
   const uint64_t old = read_bit_field(text, op);
   const std::optional<uint64_t> value = op.kind == FieldOp::Kind::kGet ? old : new_value(op, old);
   if (!value) {
@@ -349,48 +272,17 @@ FieldResult run_field_op(RespWriter& reply, std::string& text, const FieldOp& op
   return FieldResult::kChanged;
 }
 
-// Each field gets an item in the reply. The key is a loaded string, or absent; zero bytes fill it up to `bytes_min`,
-// which is 0 if no field is written. Of a string in chunks only those of the fields are read, unless it grows by much.
-EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<FieldOp> ops, size_t bytes_min,
-                         size_t reply_start) {
-  const bool grows = bytes_min > key.text_size();
-  if (grows && is_above_limit(ctx.rows, bytes_min)) {
-    ctx.reply.rollback(reply_start);
-    return fail(ctx, kValueAboveLimit);
-  }
-  const auto ends = [&](KeyState state) {
-    if (state == KeyState::kCorrupt) ctx.reply.rollback(reply_start);
-    return go_on(ctx, state).transform([](EvalStatus status) {
-      return status == EvalStatus::kDone ? EvalStatus::kRefused : status;
-    });
-  };
-  std::optional<TouchedChunks> chunks;
-  if (key.chunked() && (!grows || key.can_put_part(bytes_min - 1, 1))) {
-    chunks.emplace(key, bytes_min);
-    for (const FieldOp& op : ops) {
-      for (int bit = 0; bit < op.bits; bit += 8) chunks->touch(op.offset + static_cast<uint64_t>(bit));
-      chunks->touch(op.offset + static_cast<uint64_t>(op.bits) - 1);
-    }
-    if (const Answered answered = ends(chunks->read(ctx.rows.work))) return *answered;
-    for (FieldOp& op : ops) op.offset = chunks->place_of(op.offset);
-  } else if (key.chunked()) {
-    if (const Answered answered = ends(key.load_text())) return *answered;
-  }
-  if (bytes_min == 0) {
-    for (const FieldOp& op : ops)
-      ctx.reply.integer(static_cast<int64_t>(read_bit_field(chunks ? chunks->text : key.meta().payload, op)));
-    return EvalStatus::kDone;
-  }
-  if (!chunks && !ctx.rows.take_memory(std::max(bytes_min, key.text_size()))) return EvalStatus::kNeedsRows;
-  std::string& text = chunks ? chunks->text : editable_copy(key, bytes_min);
+// Each field gets an item in the reply. The key is a loaded string, or absent.
+EvalStatus run_field_ops(EvalContext& ctx, KeyAccess& key, std::span<const FieldOp> ops) {
+  std::vector<ByteRange> ranges(ops.size());
+  std::ranges::transform(ops, ranges.begin(), &FieldOp::bytes);
+  StringEditor text(ctx, key);
+  if (const Answered answered = text.load(ranges)) return *answered;
+  ctx.reply.array(ops.size());
   FieldResult most = FieldResult::kNotWritten;
   for (const FieldOp& op : ops) most = std::max(most, run_field_op(ctx.reply, text, op));
-  if (!grows && most != FieldResult::kChanged) return EvalStatus::kDone;
-  if (!chunks) {
-    key.put_string(text, {}, key.meta().expire_ms);
-  } else if (const Answered answered = ends(chunks->write())) {
-    return *answered;
-  }
+  if (!text.grows() && most != FieldResult::kChanged) return EvalStatus::kDone;
+  text.save();
   if (most != FieldResult::kNotWritten) {
     notify(ctx, kStringEvent, "setbit", key.user_key());
   } else {  // OVERFLOW FAIL has refused every field, but the string was created or has grown.
@@ -409,30 +301,13 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
   }
   const bool writes = bytes_min != 0;
   if (writes && !may_write) return fail(ctx, "ERR BITFIELD_RO only supports the GET subcommand");
-  if (bytes_min > kStringBytesMax) return fail(ctx, kBadOffset);
+  if (bytes_min > bitmap_bytes_max(ctx.rows)) return fail(ctx, kBadOffset);
 
   const Asking asking(ctx, !writes);
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_string(ctx, key)) return *answered;
-  const size_t reply_start = ctx.reply.size();
-  ctx.reply.array(ops.size());
-  return run_field_ops(ctx, key, ops, bytes_min, reply_start);
-}
-
-// Of a string in chunks that grows by little at most: one chunk is read and written. Goes on with any other.
-Answered set_bit_in_chunk(EvalContext& ctx, KeyAccess& key, uint64_t offset, bool bit) {
-  const size_t byte = offset / 8;
-  if (!key.can_put_part(byte, 1)) return std::nullopt;
-  std::string_view part;
-  if (const Answered answered = go_on(ctx, key.read_part(byte, byte < key.text_size() ? 1 : 0, part))) return answered;
-  const bool before = bit_at(part, offset % 8);
-  if (before != bit || part.empty()) {
-    std::string changed(1, part.empty() ? '\0' : part[0]);
-    set_bit(changed, offset % 8, bit);
-    if (const Answered answered = go_on(ctx, key.put_part(byte, changed))) return answered;
-    notify(ctx, kStringEvent, "setbit", key.user_key());
-  }
-  return answer(ctx, before ? 1 : 0);
+  if (bytes_min > key.text_size() && is_above_limit(ctx.rows, bytes_min)) return fail(ctx, kValueAboveLimit);
+  return run_field_ops(ctx, key, ops);
 }
 
 }  // namespace
@@ -445,16 +320,14 @@ EvalStatus evaluate_setbit(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_string(ctx, key)) return *answered;
   if (is_above_limit(ctx.rows, offset / 8 + 1)) return fail(ctx, kValueAboveLimit);
-  if (const Answered answered = set_bit_in_chunk(ctx, key, offset, bit != 0)) return *answered;
-  if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
-  const bool before = bit_at(key.meta().payload, offset);
-  if (before == (bit != 0) && key.meta().payload.size() > offset / 8) return answer(ctx, bit);  // nothing is written
-  if (!ctx.rows.take_memory(std::max<uint64_t>(offset / 8 + 1, key.text_size()))) return EvalStatus::kNeedsRows;
-  std::string& text = editable_copy(key, offset / 8 + 1);
-  set_bit(text, offset, bit != 0);
-  answer(ctx, before ? 1 : 0);
-  key.put_string(text, {}, key.meta().expire_ms);
-  notify(ctx, kStringEvent, "setbit", argv[1]);
+  const FieldOp op{.kind = FieldOp::Kind::kSet, .bits = 1, .offset = offset, .operand = bit};
+  const ByteRange range = op.bytes();
+  StringEditor text(ctx, key);
+  if (const Answered answered = text.load({&range, 1})) return *answered;
+  if (run_field_op(ctx.reply, text, op) == FieldResult::kChanged || text.grows()) {
+    text.save();
+    notify(ctx, kStringEvent, "setbit", argv[1]);
+  }
   return EvalStatus::kDone;
 }
 
@@ -465,9 +338,10 @@ EvalStatus evaluate_getbit(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_string(ctx, key)) return *answered;
   const size_t byte = offset / 8;
   if (byte >= key.text_size()) return answer(ctx, 0);
-  std::string_view part;
-  if (const Answered answered = go_on(ctx, key.read_part(byte, 1, part))) return *answered;
-  return answer(ctx, bit_at(part, offset % 8) ? 1 : 0);
+  bool bit = false;
+  const auto see = [&](uint64_t, std::string_view piece) { bit = bit_at(piece, offset % 8); };
+  if (const Answered answered = go_on(ctx, key.visit_part(byte, 1, see))) return *answered;
+  return answer(ctx, bit ? 1 : 0);
 }
 
 EvalStatus evaluate_bitcount(EvalContext& ctx, Argv argv) {
@@ -485,7 +359,6 @@ EvalStatus evaluate_bitcount(EvalContext& ctx, Argv argv) {
   int64_t count = 0;
   const auto add = [&](std::string_view text, int64_t, Positions piece) {
     count += count_bits(text, piece.start, piece.end);
-    return true;
   };
   if (const Answered answered = visit_bits(ctx, key, bits_within(range, key.text_size(), bits), add)) return *answered;
   return answer(ctx, count);
@@ -507,44 +380,10 @@ EvalStatus evaluate_bitpos(EvalContext& ctx, Argv argv) {
   const Positions part = bits_within(range, key.text_size(), bits);
   if (part.empty()) return answer(ctx, -1);
   int64_t found = -1;
-  const auto search = [&](std::string_view text, int64_t base, Positions piece) {
-    if (const int64_t at = find_bit(text, piece.start, piece.end, bit == 1); at >= 0) found = base + at;
-    return found < 0;
-  };
-  if (const Answered answered = visit_bits(ctx, key, part, search)) return *answered;
+  if (const Answered answered = search_bit(ctx, key, part, bit == 1, found)) return *answered;
   // Without an end the string goes on with zeros for ever.
   if (found < 0 && bit == 0 && argv.size() < 5) return answer(ctx, part.end + 1);
   return answer(ctx, found);
-}
-
-EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
-  const auto* name =
-      std::ranges::find_if(kBitOpNames, [&](std::string_view word) { return equals_ignoring_case(argv[1], word); });
-  if (name == kBitOpNames.end()) return fail(ctx, kSyntaxError);
-  const auto op = static_cast<BitOp>(name - kBitOpNames.begin());
-  if (op >= BitOp::kOne && !allows_option(ctx, kLaterCommandsLevel, *name)) return EvalStatus::kDone;
-  if (op >= BitOp::kDiff && argv.size() < 5)
-    return fail(ctx, "ERR BITOP " + std::string(*name) + " must be called with at least two source keys.");
-  if (op == BitOp::kNot && argv.size() != 4) {
-    return fail(ctx, "ERR BITOP NOT must be called with a single source key.");
-  }
-  const bool target_missing = KeyAccess(ctx, argv[2]).load() == KeyState::kNeedsRows;  // asked for with the others
-  size_t longest = 0;
-  if (const Answered answered = longest_source(ctx, argv.subspan(3), longest)) return *answered;
-  if (target_missing) return EvalStatus::kNeedsRows;
-
-  std::string& result = value_scratch();
-  result.assign(longest, op == BitOp::kAnd ? '\xff' : '\0');
-  if (const Answered answered = fold_sources(ctx, op, argv.subspan(3), result)) return *answered;
-  KeyAccess target(ctx, argv[2]);
-  if (const Answered answered = load_key(ctx, target)) return *answered;
-  if (result.empty()) {
-    target.erase();
-  } else {
-    target.put_string(result, {}, 0);
-    notify(ctx, kStringEvent, "set", argv[2]);
-  }
-  return answer(ctx, static_cast<int64_t>(result.size()));
 }
 
 EvalStatus evaluate_bitfield(EvalContext& ctx, Argv argv) { return bitfield(ctx, argv, true); }

@@ -47,14 +47,13 @@ inline constexpr auto kBitmapCommands = std::to_array<CommandSpec>({
      .categories = kAclRead | kAclBitmap | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_getbit,
      .key_flags = "RO access",
      .arguments = "key:key offset:int",
-     .summary = "A bit of a string", .since = "2.2.0",
-     .differs = "Offsets below 2^28"},
+     .summary = "A bit of a string", .since = "2.2.0"},
     {.name = "SETBIT", .arity = 4, .flags = kWrite | kDenyOom, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclWrite | kAclBitmap | kAclSlow, .place = CommandPlace::kRange, .evaluate = &evaluate_setbit,
      .key_flags = "RW access update",
      .arguments = "key:key offset:int value:int",
      .summary = "Sets or clears a bit of a string", .since = "2.2.0",
-     .differs = "Offsets below 2^28"},
+     .differs = "From offset 2^28 on, the string is too long for GET"},
 });
 // clang-format on
 

@@ -24,6 +24,7 @@ Call::Call(EvalContext& context, Argv arguments)
 bool Call::take(KeyState state) {
   if (state == KeyState::kNeedsRows) rows_missing();
   if (state == KeyState::kCorrupt) refuse(kCorruptRow);
+  if (state == KeyState::kTooLong) refuse(kTooLongToRead);
   return ok();
 }
 

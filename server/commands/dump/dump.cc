@@ -110,9 +110,17 @@ class Dump {
   StreamId next_id() const { return {place_.ms, place_.sequence}; }
   void go_on_at(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
 
+  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not go on within a string.
   void text(KeyAccess& key) {
-    put_length(begin(Type::kString), key.text_size());
-    call_.take(key.visit_text([&](std::string_view piece) { out_ += piece; }));
+    constexpr size_t kPartBytes = 1U << 20U;
+    const size_t length = key.text_size();
+    if (length > kStringBytesMax && !form_.record) return call_.refuse(kTooLongToRead);
+    if (place_.number > length) return call_.refuse(kCorruptRow);
+    if (!begun()) put_length(begin(Type::kString), length);
+    const size_t size = std::min(length - place_.number, length > kStringBytesMax ? kPartBytes : length);
+    call_.take(key.append_part(place_.number, size, out_));
+    place_.number += size;
+    stopped_ = place_.number < length;
   }
 
   // Each part prints the whole text again. So a part is as large as the largest string, and there are at most six.

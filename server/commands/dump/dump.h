@@ -36,7 +36,7 @@ struct DumpPlace {
   enum class Stage : uint8_t { kStart, kItems, kCounting, kGroup, kPending, kConsumer, kHeld };
   Stage stage = Stage::kStart;
   // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry. In a JSON
-  // document, the bytes of its text that are written.
+  // document or a string, the bytes of its text that are written.
   uint64_t number = 0;
   uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump goes on.
   std::string name = {};          // The name of the next item or consumer.

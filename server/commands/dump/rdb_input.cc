@@ -9,6 +9,9 @@
 #include "server/commands/dump/rdb.h"
 
 namespace cairn::server::rdb {
+namespace {
+constexpr unsigned kIntegerText = 0xc0, kCompressedText = 0xc3;
+}  // namespace
 
 bool Input::need(bool condition, std::string_view fault) {
   if (condition || !ok_) return ok_;
@@ -56,17 +59,20 @@ uint64_t Input::length_from(uint64_t first) {
   return first == 0x80 ? std::byteswap(u32()) : std::byteswap(u64());
 }
 
+std::optional<uint64_t> Input::plain_text_length() {
+  return static_cast<uint8_t>(peek()) < kIntegerText ? std::optional(length()) : std::nullopt;
+}
+
 std::string Input::text(const Admit& admit) {
-  constexpr unsigned kInteger = 0xc0, kCompressed = 0xc3;
   const unsigned first = u8();
-  if (first >= kInteger && first < kCompressed) return signed_text(raw(1u << (first - kInteger)));
-  const uint64_t stored = first == kCompressed ? length() : length_from(first);
-  const uint64_t size = first == kCompressed ? length() : stored;
+  if (first >= kIntegerText && first < kCompressedText) return signed_text(raw(1u << (first - kIntegerText)));
+  const uint64_t stored = first == kCompressedText ? length() : length_from(first);
+  const uint64_t size = first == kCompressedText ? length() : stored;
   std::string out;
   if (size > text_bytes_max) {
     ++long_texts_;
     skip(stored);
-  } else if (first == kCompressed) {
+  } else if (first == kCompressedText) {
     need(stored <= 2 * size && (!admit || admit(size)) && expand_lzf(raw(stored), size, out));
   } else {
     out = raw(size);

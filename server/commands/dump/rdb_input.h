@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -37,6 +38,8 @@ class Input {
   // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty. `admit`
   // is asked before a compressed one is expanded.
   std::string text(const Admit& admit = {});
+  // Reads the length of the next string, if that is stored as it is. Its bytes follow. Otherwise it reads nothing.
+  std::optional<uint64_t> plain_text_length();
   uint64_t long_texts() const { return long_texts_; }
   size_t text_bytes_max = kStringBytesMax;
 

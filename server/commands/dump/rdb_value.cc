@@ -68,6 +68,8 @@ class ValueReader {
     Value next;
     next.type = value_.type;
     next.shape = value_.shape;
+    next.bitmap_bytes = value_.bitmap_bytes;
+    move_last(value_.offsets, next.offsets, 1);
     move_last(value_.items, next.items, items);
     move_last(value_.scores, next.scores, 1);
     move_last(value_.expiries, next.expiries, 1);
@@ -113,10 +115,25 @@ class ValueReader {
     return *this;
   }
 
+  void read_string() {
+    const bool takes_bitmaps = cutting_.take && in_.text_bytes_max >= kBitmapBytesMax;
+    const std::optional<uint64_t> size = takes_bitmaps ? in_.plain_text_length() : std::nullopt;
+    if (!size) return void(add(text()));
+    if (*size <= kStringBytesMax) return void(add(in_.raw(*size)));
+    constexpr uint64_t kBlockBytes = 16U << 10U;
+    value_.bitmap_bytes = *size;
+    for (uint64_t offset = 0; offset < *size && in_.ok(); offset += kBlockBytes) {
+      const std::string_view block = without_trailing_zeros(in_.raw(std::min(kBlockBytes, *size - offset)));
+      if (block.empty() && offset != 0) continue;  // Even a bitmap of zeros has an item.
+      value_.offsets.push_back(offset);
+      if (add(block)) end_element(1);
+    }
+  }
+
   void read_typed(Type type) {
     const bool valkeys_own = version_ >= kValkeyVersions && type > Type::kExpiringHashEarly;
     switch (valkeys_own ? Type::kSeries : type) {
-      case Type::kString: return void(add(text()));
+      case Type::kString: return read_string();
       case Type::kList: return as(ValueType::kList).repeat([&] { read_element(); });
       case Type::kListZiplist: return as(ValueType::kList).unpack(read_ziplist);
       case Type::kListZiplists: return as(ValueType::kList).repeat([&] { unpack(read_ziplist); });

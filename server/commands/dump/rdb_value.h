@@ -46,6 +46,10 @@ struct Value {
   // What the value is, if it is well-formed RDB that Cairn cannot hold. Only the last piece tells that.
   std::string unsupported;
 
+  // For a piece of a bitmap above kStringBytesMax: its whole length, and the offset of each item. The rest is zero.
+  uint64_t bitmap_bytes = 0;
+  std::vector<uint64_t> offsets;
+
   // Whether the value is a collection without elements, which is no key.
   bool is_empty() const {
     return items.empty() && type != ValueType::kStream && type != ValueType::kSeries && type != ValueType::kBloom &&

@@ -41,6 +41,7 @@ EvalStatus for_each_key(EvalContext& ctx, Argv argv, bool count_corrupt, OnFound
         break;
       case KeyState::kAbsent: break;
       case KeyState::kNeedsRows: needs_rows = true; break;
+      case KeyState::kTooLong:
       case KeyState::kCorrupt: count += count_corrupt ? 1 : 0; break;
     }
   }
@@ -55,10 +56,15 @@ constexpr uint64_t kCopiedPageBytesAcrossMax = uint64_t{64} << 20;
 constexpr std::string_view kSameObject = "ERR source and destination objects are the same";
 
 struct Pair {
-  MetaRow from;  // its payload stays valid until its row is written; that of a string is all of it
+  MetaRow from;  // its payload stays valid until its row is written; a string that is copied as text is kString
   bool from_found = false;
   bool to_found = false;
 };
+
+// A sparse string would be filled up if it were copied as text, and a HyperLogLog would lose its small chunks.
+bool is_copied_by_rows(const StringLayout& layout) {
+  return layout.length > std::min<uint64_t>(kStringBytesMax, layout.stored_bytes_max()) || !layout.histogram.empty();
+}
 
 // Goes on with two keys that are found or absent; both are asked for together. `there`: the database of the second.
 Answered load_pair(EvalContext& ctx, EvalContext& there, Argv argv, bool asks_for_source, Pair& pair) {
@@ -66,8 +72,12 @@ Answered load_pair(EvalContext& ctx, EvalContext& there, Argv argv, bool asks_fo
   {
     const Asking asking(ctx, asks_for_source);
     KeyAccess from(ctx, argv[1]);
-    first = go_on(ctx, from.load_text());
+    first = load_key(ctx, from);
     pair.from = from.meta();
+    if (!first && from.chunked() && !is_copied_by_rows(from.layout())) {
+      pair.from.encoding = Encoding::kString;
+      first = go_on(ctx, from.read_text(pair.from.payload));
+    }
     pair.from_found = from.found();
   }
   if (first == EvalStatus::kDone) return first;
@@ -146,7 +156,7 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   }
   if (to.found()) notify(ctx, kNewKeyEvent, "new", argv[2]);  // as in Redis, it is deleted and made again
   to.drop();
-  if (from.type() == ValueType::kString) {
+  if (from.encoding == Encoding::kString) {
     to.put_string(from.payload, {}, from.expire_ms);
     return std::nullopt;
   }
@@ -154,7 +164,8 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
   std::string row;
   append_meta_header(row, from.encoding, from.expire_ms, from.long_values);
   std::string_view payload = from.payload;
-  if (from.has_more_rows() && call.expect(WorkBudget::kRow * from.count)) {
+  const bool is_string = from.type() == ValueType::kString;
+  if (from.has_more_rows() && (is_string || call.expect(WorkBudget::kRow * from.count))) {
     const std::string source = prefix_of_key(from_keyspace, argv[1]);
     const uint64_t version = ctx.rows.next_owner(to.key_prefix());
     const auto copy = [&](sharding::RowKind kind, const std::set<uint64_t>* chunk_versions = nullptr) {
@@ -166,6 +177,7 @@ Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const M
       const std::set<uint64_t> in_use = chunk_versions_in_use(call, source, from);
       copy(sharding::RowKind::kChunk, &in_use);  // before the rows that name them
     }
+    if (is_string) copy(sharding::RowKind::kChunk);
     if (from.is_exploded()) copy(sharding::RowKind::kElement);
     if (from.is_collection() || from.first_due.ms != 0) copy(sharding::RowKind::kCollection);
     mark_key(ctx, to.key_prefix());

@@ -10,10 +10,11 @@ namespace {
 constexpr size_t kEmbeddedStringMax = 44;
 constexpr uint64_t kPackedFieldsMax = 512;
 
-std::string_view string_encoding(const KeyAccess& key) {
+std::string_view string_encoding(Call& call, KeyAccess& key) {
   int64_t number = 0;
   if (key.text_size() > kEmbeddedStringMax) return "raw";
-  return parse_integer(key.meta().payload, number) ? "int" : "embstr";
+  std::string_view text;
+  return call.take(key.read_text(text)) && parse_integer(text, number) ? "int" : "embstr";
 }
 
 bool is_packed_hash(Call& call, KeyAccess& key) {
@@ -30,7 +31,7 @@ bool is_packed_hash(Call& call, KeyAccess& key) {
 std::string_view redis_encoding(Call& call, KeyAccess& key) {
   const auto outgrown = [&] { return Collection(call, key.user_key(), key.meta().encoding).outgrown; };
   switch (key.meta().type()) {
-    case ValueType::kString: return string_encoding(key);
+    case ValueType::kString: return string_encoding(call, key);
     case ValueType::kHash: return is_packed_hash(call, key) ? "listpack" : "hashtable";
     case ValueType::kList: return "quicklist";
     case ValueType::kSet: return outgrown() ? "hashtable" : "intset";

@@ -1,5 +1,7 @@
 // PFADD, PFCOUNT and PFMERGE. A dense sketch is a string in small chunks, so that a change replicates one of them.
+// Its meta row has the histogram of its registers, so that PFCOUNT reads no chunk.
 #include <algorithm>
+#include <bit>
 #include <boost/container/static_vector.hpp>
 
 #include "base/codec.h"
@@ -22,7 +24,10 @@ std::string& sketch_scratch() {
 // As of a KeyAccess, one is alive at a time on a thread.
 class StoredSketch {
  public:
-  StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { call.take(key_.load()); }
+  StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) {
+    call.take(key_.load());
+    if (key_.chunked()) layout_ = key_.layout();
+  }
   StoredSketch(const StoredSketch&) = delete;
   StoredSketch& operator=(const StoredSketch&) = delete;
   ~StoredSketch() {
@@ -30,6 +35,7 @@ class StoredSketch {
   }
 
   bool exists() const { return key_.found(); }
+  std::optional<hll::Histogram> stored_histogram() const { return hll::Histogram::decode(layout_.histogram); }
 
   // True: the elements change nothing, as in a large sketch they mostly do. It copies no chunk.
   bool has_seen(Argv elements) {
@@ -57,9 +63,12 @@ class StoredSketch {
       chunks_.resize(kSketchChunks);
       bytes.clear();
       extend(bytes, hll::kDenseBytes);
-      if (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes)) read(0, bytes.size());
-    } else if (call_.take(key_.load_text())) {
-      bytes = key_.meta().payload;
+      histogram_ = stored_histogram();
+      const bool needs_histogram = keeps_histogram() && !histogram_;
+      if (needs_histogram || (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes))) read(0, bytes.size());
+    } else {
+      bytes.clear();
+      if (std::string_view text; key_.text_size() <= kStringBytesMax && call_.take(key_.read_text(text))) bytes = text;
     }
     return call_.ok() &&
            (hll::is_sketch(bytes) || call_.reject("WRONGTYPE Key is not a valid HyperLogLog string value."));
@@ -74,6 +83,16 @@ class StoredSketch {
       if (call_.ok()) (chunks_[number] = row.value).copy(&bytes[number * kSketchChunkBytes], kSketchChunkBytes);
     }
     return call_.ok();
+  }
+
+  // As hll::observe(). Requires: the register has been read.
+  std::optional<bool> observe(hll::Observation seen) {
+    if (!histogram_) return hll::observe(bytes, seen);
+    const uint8_t before = hll::dense_register(std::string_view(bytes).substr(seen.dense_byte()), seen.index);
+    if (before >= seen.value) return false;
+    --histogram_->with_value[before];
+    ++histogram_->with_value[seen.value];
+    return hll::observe(bytes, seen);
   }
 
   void save() {
@@ -99,24 +118,36 @@ class StoredSketch {
         call_.ctx.rows.put(chunk_row(version, number), chunk(number));
     }
     std::string& row = value_scratch();
-    append_chunked_meta(row, expire_ms, version, bytes.size(), kSketchChunkBytes);
+    if (keeps_histogram() && !histogram_) histogram_ = hll::Histogram::of_sketch(bytes);
+    const std::string_view histogram = histogram_ ? histogram_->encoded() : "";
+    const StringLayout layout{
+        .version = version, .length = bytes.size(), .chunk_bytes = kSketchChunkBytes, .histogram = histogram};
+    layout.append_meta_row(row, expire_ms);
     key_.put_meta(row);  // behind the chunks: it says that they belong to a string
   }
+  bool keeps_histogram() const { return call_.ctx.rows.level >= kSparseStringsLevel; }
   bool in_chunks() const {
-    return key_.chunked() && key_.meta().chunk_bytes == kSketchChunkBytes && key_.text_size() == hll::kDenseBytes;
+    return layout_.chunk_bytes == kSketchChunkBytes && layout_.length == hll::kDenseBytes && !layout_.patched();
   }
   std::string_view chunk(size_t number) const {
     return std::string_view(bytes).substr(number * kSketchChunkBytes, kSketchChunkBytes);
   }
-  std::string_view chunk_row(uint64_t version, size_t number) const {  // in value_scratch()
-    std::string& row = value_scratch();
-    sharding::append_chunk_prefix(row, key_.key_prefix(), version);
-    put_big_u32(row, static_cast<uint32_t>(number));
-    return row;
+  std::string_view chunk_row(uint64_t version, size_t number) {
+    if (row_key_.empty() || row_version_ != version) {
+      row_key_.clear();
+      sharding::append_chunk_prefix(row_key_, key_.key_prefix(), row_version_ = version);
+      extend(row_key_, sizeof(uint32_t));
+    }
+    write_fixed(&row_key_[row_key_.size() - sizeof(uint32_t)], std::byteswap(static_cast<uint32_t>(number)));
+    return row_key_;
   }
 
   Call& call_;
   KeyAccess key_;
+  std::string& row_key_ = value_scratch();  // The key of the last chunk row, until write() makes the meta row there.
+  uint64_t row_version_ = 0;
+  StringLayout layout_;
+  std::optional<hll::Histogram> histogram_;  // If it has a value, it is that of all registers, read or not.
   boost::container::static_vector<std::string_view, kSketchChunks> chunks_;  // as they were read
 };
 
@@ -149,7 +180,7 @@ void run_pfadd(Call& call) {
   for (const std::string_view element : call.argv.subspan(2)) {
     const auto seen = hll::Observation::of(element);
     if (!sketch.read(seen.dense_byte(), seen.dense_byte() + 2)) return void(sketch.read(0, hll::kDenseBytes));
-    const auto risen = hll::observe(sketch.bytes, seen);
+    const auto risen = sketch.observe(seen);
     if (!risen) return call.reply.error(kCorruptSketch);
     changed |= *risen;
   }
@@ -160,10 +191,14 @@ void run_pfadd(Call& call) {
 void run_pfcount(Call& call) {
   if (call.argv.size() == 2) {
     StoredSketch sketch(call, call.argv[1]);
+    if (const auto histogram = sketch.stored_histogram()) return call.count(hll::estimate(*histogram));
     if (!sketch.open()) return;
     if (const auto count = hll::cached_count(sketch.bytes)) return call.count(*count);
+    if (!call.spend(hll::kRegisters / 64) || !sketch.read(0, hll::kDenseBytes)) return;
+    const auto histogram = hll::Histogram::of_sketch(sketch.bytes);
+    return histogram ? call.count(hll::estimate(*histogram)) : call.reply.error(kCorruptSketch);
   }
-  if (SketchUnion united; unite_sketches(call, united)) call.count(hll::estimate(united.registers));
+  if (SketchUnion united; unite_sketches(call, united)) call.count(hll::estimate(hll::Histogram::of(united.registers)));
 }
 
 void run_pfmerge(Call& call) {
@@ -173,7 +208,7 @@ void run_pfmerge(Call& call) {
   if (!target.open() || !target.read(0, hll::kDenseBytes)) return;
   if (united.any_dense) hll::make_dense(target.bytes);
   for (size_t index = 0; index < hll::kRegisters; ++index) {
-    if (united.registers[index] != 0) hll::observe(target.bytes, {index, united.registers[index]});
+    if (united.registers[index] != 0) target.observe({index, united.registers[index]});
   }
   target.save();
   call.reply.ok();

@@ -3,10 +3,13 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <cstring>
+#include <functional>
 #include <numbers>
 #include <utility>
 
 #include "base/codec.h"
+#include "server/commands/rows/string_layout.h"
 
 namespace cairn::server::hll {
 namespace {
@@ -71,6 +74,27 @@ bool observe_dense(std::string& sketch, Observation seen) {
   return true;
 }
 
+// Spreads the eight registers in the low 48 bits over the bytes of a word.
+uint64_t spread_registers(uint64_t word) {
+  word = (word & 0xffffff) | (word << 8 & 0xffffff00000000);
+  word = (word & 0xfff00000fff) | (word << 4 & 0xfff00000fff0000);
+  return (word & 0x3f003f003f003f) | (word << 2 & 0x3f003f003f003f00);
+}
+
+// The compiler turns the inner loops into vector instructions.
+void merge_dense(Registers& highest, std::string_view sketch) {
+  constexpr size_t kWords = 32, kPackedBytes = 6, kEarlyBytes = sizeof(uint64_t) - kPackedBytes;
+  const char* packed = sketch.data() + kHeaderBytes - kEarlyBytes;  // So the last word ends with the sketch.
+  for (size_t index = 0; index < kRegisters; index += 8 * kWords, packed += kPackedBytes * kWords) {
+    std::array<uint64_t, kWords> words{};
+    for (size_t i = 0; i < kWords; ++i) words[i] = get_fixed<uint64_t>(packed + kPackedBytes * i);
+    for (uint64_t& word : words) word = spread_registers(word >> 8 * kEarlyBytes);
+    const auto values = std::bit_cast<std::array<uint8_t, 8 * kWords>>(words);
+    uint8_t* const into = &highest[index];
+    for (size_t i = 0; i < values.size(); ++i) into[i] = std::max(into[i], values[i]);
+  }
+}
+
 // The corrections for empty and for full registers in Otmar Ertl, "New cardinality estimation algorithms for
 // HyperLogLog sketches" (2017). Both series run until the sum stands still.
 double sigma(double share) {
@@ -124,8 +148,7 @@ std::optional<uint64_t> cached_count(std::string_view head) {
 bool merge_into(Registers& highest, std::string_view sketch) {
   size_t index = 0;
   if (is_dense(sketch)) {
-    for (; index < kRegisters; ++index)
-      highest[index] = std::max(highest[index], dense_register(sketch.substr(Observation{index}.dense_byte()), index));
+    merge_dense(highest, sketch);
     return true;
   }
   for (size_t offset = kHeaderBytes; offset < sketch.size();) {
@@ -167,10 +190,54 @@ std::optional<bool> observe(std::string& sketch, Observation seen) {
   return true;
 }
 
-uint64_t estimate(const Registers& registers) {
+// Neighbours often have the same value. With one table, each count would wait for the one before.
+Histogram Histogram::of(const Registers& registers) {
+  constexpr size_t kTables = 4;
+  std::array<Histogram, kTables> tables;
+  for (size_t index = 0; index < kRegisters; index += kTables) {
+#pragma GCC unroll 4
+    for (size_t table = 0; table < kTables; ++table) ++tables[table].with_value[registers[index + table]];
+  }
+  Histogram sum;
+  for (const Histogram& table : tables)
+    std::ranges::transform(sum.with_value, table.with_value, sum.with_value.begin(), std::plus());
+  return sum;
+}
+
+std::optional<Histogram> Histogram::of_sketch(std::string_view sketch) {
+  if (is_dense(sketch)) {
+    Registers registers{};
+    merge_dense(registers, sketch);
+    return of(registers);
+  }
+  Histogram histogram;
+  size_t total = 0;
+  for (size_t offset = kHeaderBytes; offset < sketch.size() && total <= kRegisters;) {
+    const Run run = Run::at(sketch, offset);
+    histogram.with_value[run.value] += static_cast<uint16_t>(run.length);
+    total += run.length;
+    offset += run.bytes;
+  }
+  return total == kRegisters ? std::optional(histogram) : std::nullopt;
+}
+
+std::optional<Histogram> Histogram::decode(std::string_view bytes) {
+  Histogram histogram;
+  if (bytes.empty() || bytes.size() > sizeof histogram.with_value) return std::nullopt;
+  std::memcpy(histogram.with_value.data(), bytes.data(), bytes.size());
+  uint32_t total = 0;
+  for (const uint16_t count : histogram.with_value) total += count;
+  return total == kRegisters ? std::optional(histogram) : std::nullopt;
+}
+
+std::string_view Histogram::encoded() const {
+  static_assert(std::endian::native == std::endian::little);
+  return without_trailing_zeros({reinterpret_cast<const char*>(with_value.data()), sizeof with_value});
+}
+
+uint64_t estimate(const Histogram& histogram) {
   constexpr double kAll = kRegisters;
-  std::array<uint32_t, 64> with_value{};
-  for (const uint8_t value : registers) ++with_value[value];
+  const auto& with_value = histogram.with_value;
   if (with_value[0] == kRegisters) return 0;
   double sum = kAll * tau(1 - with_value[kValueBits + 1] / kAll);
   for (size_t value = kValueBits; value > 0; --value) sum = (sum + with_value[value]) / 2;

@@ -41,6 +41,17 @@ bool merge_into(Registers& highest, std::string_view sketch);
 bool make_dense(std::string& sketch);
 std::optional<bool> observe(std::string& sketch, Observation seen);  // True: the register has risen.
 
-uint64_t estimate(const Registers& registers);
+// How many registers have each value. The estimate depends on nothing else.
+struct Histogram {
+  std::array<uint16_t, 64> with_value{};
+
+  static Histogram of(const Registers& registers);
+  // These two have no value if their input is malformed.
+  static std::optional<Histogram> of_sketch(std::string_view sketch);
+  static std::optional<Histogram> decode(std::string_view bytes);
+  std::string_view encoded() const;  // It points into this object.
+};
+
+uint64_t estimate(const Histogram& histogram);
 
 }  // namespace cairn::server::hll

@@ -1,6 +1,7 @@
 #include "server/commands/rows/row_class.h"
 
 #include "server/commands/rows/row_format.h"
+#include "server/commands/rows/string_layout.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "sharding/token_keys.h"
@@ -36,7 +37,8 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   row.expiry_ms = meta.due_ms();
   if (meta.first_due.ms != 0 && (row.expiry_ms == 0 || meta.first_due.ms < row.expiry_ms))
     row.expiry_ms = meta.first_due.ms;
-  if (meta.encoding == Encoding::kChunkedString) row.more_bytes = meta.count;
+  if (meta.encoding == Encoding::kChunkedString)
+    row.more_bytes = StringLayout::decode(meta.payload).value_or(StringLayout()).stored_bytes_max();
   return row;
 }
 

@@ -1,6 +1,7 @@
 #include "server/commands/rows/row_format.h"
 
 #include "base/codec.h"
+#include "server/commands/rows/string_layout.h"
 #include "server/commands/rows/token_row.h"
 #include "sharding/key_encoding.h"
 #include "sharding/token_keys.h"
@@ -56,8 +57,11 @@ bool decode_meta_row(std::string_view value, MetaRow& row) {
     row.version = get_fixed<uint64_t>(value.data());
     row.count = get_fixed<uint64_t>(value.data() + 8);
   } else if (row.encoding == Encoding::kChunkedString) {
-    row.payload = {};
-    return decode_chunk_reference(value, row.version, row.count, row.chunk_bytes);
+    const std::optional<StringLayout> layout = StringLayout::decode(value);
+    if (!layout) return false;
+    row.version = layout->version;
+    row.count = layout->length;
+    row.chunk_bytes = layout->chunk_bytes;
   } else if (row.encoding == Encoding::kSeries) {
     Decoder in(value);
     row.version = in.u64();

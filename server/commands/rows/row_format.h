@@ -7,7 +7,7 @@
 //                   [| time u64 LE | hash32 u32 LE: no field expires before these]
 //   bare hash       the same, as earlier versions wrote it: its element rows have no header
 //   chunked string  payload = version u64 LE | length u64 LE | bytes of a chunk u32 LE; the bytes are chunk rows of
-//                   that version, numbered from 0, all but the last of that size
+//                   that version, numbered from 0, all but the last of that size. More may follow (string_layout.h)
 //   collection      payload = version u64 LE, 0 if inline | count u64 LE | header and inline rows (collection.h)
 //   time series     payload = version u64 LE | when it counts as idle, varint | the rest (series/series_format.h)
 //

@@ -167,9 +167,7 @@ Answered load_sizes(EvalContext& ctx, Argv argv, size_t (&sizes)[2]) {
 Answered load_again(EvalContext& ctx, std::string_view user_key, std::string_view& text) {
   EvalContext uncounted{ctx.rows, ctx.reply, ctx.keyspace, ctx.slot, nullptr, false, ctx.database};
   KeyAccess key(uncounted, user_key);
-  const Answered answered = go_on(ctx, key.load_text());
-  text = key.meta().payload;
-  return answered;
+  return load_text(ctx, key, text);
 }
 
 }  // namespace

@@ -6,8 +6,10 @@
 #include "server/commands/arguments.h"
 #include "server/commands/eviction.h"
 #include "server/commands/row_order.h"
+#include "server/commands/rows/string_rows.h"
 #include "server/commands/string/comparison.h"
 #include "server/commands/string/string_commands.h"
+#include "server/commands/string/string_editor.h"
 
 namespace cairn::server {
 namespace {
@@ -90,9 +92,30 @@ bool too_long(EvalContext& ctx, size_t bytes) {
   return true;
 }
 
-std::optional<std::string_view> string_of(const KeyAccess& key) {
-  if (!key.found()) return std::nullopt;
-  return key.meta().payload;
+// Goes on when the text of a loaded string, or nil, is in the reply.
+Answered reply_with_text(EvalContext& ctx, KeyAccess& key) {
+  if (key.found()) return go_on(ctx, key.write_text());
+  ctx.reply.null();
+  return std::nullopt;
+}
+
+// Writes `bytes` at `offset` of a loaded string, and answers its length.
+EvalStatus write_part(EvalContext& ctx, KeyAccess& key, size_t offset, std::string_view bytes, std::string_view event) {
+  StringEditor editor(ctx, key);
+  const ByteRange range{offset, bytes.size(), true};
+  if (const Answered answered = editor.load({&range, 1})) return *answered;
+  editor.write(offset, bytes);
+  editor.save();
+  notify(ctx, kStringEvent, event, key.user_key());
+  return answer(ctx, static_cast<int64_t>(editor.length()));
+}
+
+// Goes on with the text of a string that is to be parsed as a number. Of a string that is too long for one, it is
+// empty.
+Answered load_number(EvalContext& ctx, KeyAccess& key, std::string_view& text) {
+  constexpr size_t kNumberBytesMax = 8U << 10U;
+  const Answered answered = load_string(ctx, key);
+  return answered || key.text_size() > kNumberBytesMax ? answered : go_on(ctx, key.read_text(text));
 }
 
 // Of a key that was loaded for it. Set and expired in one step: only the deletion is left, and the events of both.
@@ -131,9 +154,10 @@ EvalStatus set_with_expiry(EvalContext& ctx, Argv argv, Expiry kind, std::string
 
 EvalStatus add(EvalContext& ctx, Argv argv, int64_t delta) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  std::string_view stored;
+  if (const Answered answered = load_number(ctx, key, stored)) return *answered;
   int64_t value = 0;
-  if (key.found() && !read_integer(ctx, key.meta().payload, value)) return EvalStatus::kDone;
+  if (key.found() && !read_integer(ctx, stored, value)) return EvalStatus::kDone;
   if (__builtin_add_overflow(value, delta, &value)) return fail(ctx, kWouldOverflow);
   char digits[24];
   const char* end = std::to_chars(digits, digits + sizeof digits, value).ptr;
@@ -189,6 +213,7 @@ EvalStatus get_long_texts(EvalContext& ctx, Argv argv, size_t counted, size_t re
     ctx.asking = asking && i > counted;
     KeyAccess key(ctx, argv[i]);
     needs_rows = key.load() == KeyState::kNeedsRows || needs_rows;
+    if (key.chunked() && key.text_size() > kStringBytesMax) return fail(ctx, kTooLongToRead);
     if (key.meta().type() == ValueType::kString) bytes += key.text_size();
     if (bytes > kReplyBytesMax || !ctx.reply.has_room(bytes)) return refuse_long_reply(ctx);
   }
@@ -238,16 +263,16 @@ EvalStatus evaluate_mget(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_getdel(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
-  answer(ctx, string_of(key));
+  if (const Answered answered = load_string(ctx, key)) return *answered;
+  if (const Answered answered = reply_with_text(ctx, key)) return *answered;
   key.erase();
   return EvalStatus::kDone;
 }
 
 EvalStatus evaluate_getset(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
-  answer(ctx, string_of(key));
+  if (const Answered answered = load_string(ctx, key)) return *answered;
+  if (const Answered answered = reply_with_text(ctx, key)) return *answered;
   overwrite(ctx, key, argv[2], 0);
   return EvalStatus::kDone;
 }
@@ -256,11 +281,11 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
   Options options;
   if (!parse_options(argv.subspan(2), OptionsOf::kGetex, options)) return fail(ctx, kSyntaxError);
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  if (const Answered answered = load_string(ctx, key)) return *answered;
   if (!key.found()) return answer(ctx, std::nullopt);
   uint64_t expire_ms = 0;
   if (!read_expiry(ctx, options, "getex", expire_ms)) return EvalStatus::kDone;
-  answer(ctx, string_of(key));
+  if (const Answered answered = reply_with_text(ctx, key)) return *answered;
   if (expire_ms != 0 && expire_ms <= ctx.rows.deletes_by_ms()) {
     key.erase();
   } else if (expire_ms != 0 || (options.persist && key.meta().expire_ms != 0)) {
@@ -281,17 +306,16 @@ EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (options.get) ctx.asking = true;  // keyspace_hits count it as they count a GET
   const bool old_matters = options.nx || options.xx || options.get || options.keep_ttl;
-  if (const Answered answered = options.get          ? load_text(ctx, key)
-                                : options.comparison ? load_string(ctx, key)
-                                : old_matters        ? load_key(ctx, key)
-                                                     : load_to_overwrite(ctx, key)) {
+  if (const Answered answered = options.get || options.comparison ? load_string(ctx, key)
+                                : old_matters                     ? load_key(ctx, key)
+                                                                  : load_to_overwrite(ctx, key)) {
     return *answered;
   }
   bool sets = key.found() ? !options.nx : !options.xx;
   if (const Answered answered = options.comparison ? options.comparison->evaluate(ctx, key, sets) : Answered())
     return *answered;
   if (options.get) {
-    answer(ctx, string_of(key));
+    if (const Answered answered = reply_with_text(ctx, key)) return *answered;
   }
   if (!sets) {
     if (!options.get) ctx.reply.null();
@@ -355,8 +379,9 @@ EvalStatus evaluate_msetex(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_digest(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
-  return key.found() ? answer(ctx, digest_of(key.meta().payload)) : answer(ctx, std::nullopt);
+  std::string_view text;
+  if (const Answered answered = load_text(ctx, key, text)) return *answered;
+  return key.found() ? answer(ctx, digest_of(text)) : answer(ctx, std::nullopt);
 }
 
 EvalStatus evaluate_delifeq(EvalContext& ctx, Argv argv) {
@@ -386,12 +411,12 @@ EvalStatus evaluate_append(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_string(ctx, key)) return *answered;
   const size_t length = key.text_size() + argv[2].size();
   if (too_long(ctx, length)) return EvalStatus::kDone;
-  if (key.can_put_part(key.text_size(), argv[2].size())) {
-    if (const Answered answered = go_on(ctx, key.put_part(key.text_size(), argv[2]))) return *answered;
-  } else {
-    if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
-    key.put_string(key.meta().payload, argv[2], key.meta().expire_ms);
-  }
+  const StringSizes sizes(ctx.rows);
+  const bool is_small = !key.chunked() && length <= sizes.changed_inline_max();
+  if (!is_small && argv[2].size() <= sizes.entry_max) return write_part(ctx, key, key.text_size(), argv[2], "append");
+  std::string_view text;  // The string is written anew, without the copy that a StringEditor would make.
+  if (const Answered answered = go_on(ctx, key.read_text(text))) return *answered;
+  key.put_string(text, argv[2], key.meta().expire_ms);
   notify(ctx, kStringEvent, "append", argv[1]);
   return answer(ctx, static_cast<int64_t>(length));
 }
@@ -410,18 +435,9 @@ EvalStatus evaluate_setrange(EvalContext& ctx, Argv argv) {
   if (const Answered answered = load_string(ctx, key)) return *answered;
   if (argv[3].empty()) return answer(ctx, static_cast<int64_t>(key.text_size()));
   const auto at = static_cast<size_t>(offset);
-  if (too_long(ctx, at + argv[3].size())) return EvalStatus::kDone;
-  if (key.can_put_part(at, argv[3].size())) {
-    if (const Answered answered = go_on(ctx, key.put_part(at, argv[3]))) return *answered;
-    notify(ctx, kStringEvent, "setrange", argv[1]);
-    return answer(ctx, static_cast<int64_t>(key.text_size()));
-  }
-  if (const Answered answered = go_on(ctx, key.load_text())) return *answered;
-  if (!ctx.rows.take_memory(std::max(at + argv[3].size(), key.text_size()))) return EvalStatus::kNeedsRows;
-  std::string& value = editable_copy(key, at + argv[3].size());
-  value.replace(at, argv[3].size(), argv[3]);
-  change(ctx, key, value, "setrange");
-  return answer(ctx, static_cast<int64_t>(value.size()));
+  const size_t end = at + argv[3].size();
+  if (end > key.text_size() && too_long(ctx, end)) return EvalStatus::kDone;
+  return write_part(ctx, key, at, argv[3], "setrange");
 }
 
 EvalStatus evaluate_getrange(EvalContext& ctx, Argv argv) {
@@ -456,9 +472,10 @@ EvalStatus evaluate_decrby(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_incrbyfloat(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_text(ctx, key)) return *answered;
+  std::string_view stored;
+  if (const Answered answered = load_number(ctx, key, stored)) return *answered;
   long double value = 0, delta = 0;
-  if ((key.found() && !parse_float(key.meta().payload, value)) || !parse_float(argv[2], delta)) {
+  if ((key.found() && !parse_float(stored, value)) || !parse_float(argv[2], delta)) {
     return fail(ctx, kNotAFloat);
   }
   value += delta;

@@ -163,6 +163,11 @@ class Generator:
     def offset(self, most):
         return self.rng.choice(self.OFFSETS) if self.rng.random() < 0.2 else b"%d" % self.rng.randrange(most)
 
+    def bit_offset(self, most):
+        """Redis has one limit for strings and bitmaps. run_large_strings.py compares the offsets between Cairn's two."""
+        offset = self.offset(most)
+        return b"32768" if offset in (b"268435456", b"536870912") else offset
+
     def edge(self):
         """A position in a string."""
         return self.integer() if self.rng.random() < 0.3 else b"%d" % self.rng.randrange(-12, 12)
@@ -205,7 +210,7 @@ class Generator:
                 continue
             argv.append(rng.choice(self.TYPES) if rng.random() < 0.1 else b"%s%d" % (rng.choice([b"u", b"i"]), rng.randrange(1, 64)))
             argv.append(rng.choice([b"#%d" % rng.randrange(8), b"#2305843009213693952", b"#9223372036854775807", b"#", b"#-1"])
-                        if rng.random() < 0.3 else self.offset(100))
+                        if rng.random() < 0.3 else self.bit_offset(100))
             if kind != b"GET":
                 argv.append(self.integer())
         if argv and rng.random() < 0.03:
@@ -276,8 +281,8 @@ class Generator:
                 lambda: [b"SETRANGE", k("string"), self.offset(300), self.value()],
                 lambda: [rng.choice([b"GETRANGE", b"SUBSTR"]), k("string"), self.edge(), self.edge()],
                 lambda: [b"INCRBYFLOAT", k("string"), self.float()], lambda: [b"INCRBYFLOAT", k("string"), self.float()],
-                lambda: [b"SETBIT", k("string"), self.offset(2000), rng.choice([b"0", b"1", b"1", self.integer()])],
-                lambda: [b"GETBIT", k("string"), self.offset(2000)],
+                lambda: [b"SETBIT", k("string"), self.bit_offset(2000), rng.choice([b"0", b"1", b"1", self.integer()])],
+                lambda: [b"GETBIT", k("string"), self.bit_offset(2000)],
                 lambda: [b"BITCOUNT", k("string")] + self.range_options(2),
                 lambda: [b"BITPOS", k("string"), rng.choice([b"0", b"1", b"1", self.integer()])] + self.range_options(1),
                 lambda: [b"BITPOS", k("string"), rng.choice([b"0", b"1"])] + self.range_options(1),

@@ -202,7 +202,7 @@ TEST_CASE("single bits") {
   CHECK(h({"STRLEN", "a"}) == ":3\r\n");
   CHECK(h({"GETBIT", "a", "7"}) == ":1\r\n");
   CHECK(h({"GETBIT", "a", "7000"}) == ":0\r\n");
-  for (const char* bad : {"-1", "268435456", "x", "#1", "9223372036854775808"}) {
+  for (const char* bad : {"-1", "4294967296", "x", "#1", "9223372036854775808"}) {
     CHECK(h({"SETBIT", "a", bad, "x"}) == kBadOffset);
     CHECK(h({"GETBIT", "a", bad}) == kBadOffset);
   }
@@ -331,10 +331,10 @@ TEST_CASE("BITFIELD") {
     CHECK(h({"BITFIELD", "a", "GET", type, "0"}) ==
           "-ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.\r\n");
   }
-  for (const char* offset : {"-1", "268435456", "#x", "#", "#268435456"}) {
+  for (const char* offset : {"-1", "4294967296", "#x", "#", "#4294967296"}) {
     CHECK(h({"BITFIELD", "a", "GET", "u8", offset}) == kBadOffset);
   }
-  CHECK(h({"BITFIELD", "a", "SET", "u8", "268435455", "1"}) == kBadOffset);               // would end beyond 32 MiB
+  CHECK(h({"BITFIELD", "a", "SET", "u8", "4294967295", "1"}) == kBadOffset);              // would end beyond 512 MiB
   CHECK(h({"BITFIELD", "a", "GET", "u8", "#2305843009213693952"}) == integers({"127"}));  // wraps around to 0
   CHECK(h({"BITFIELD", "a", "OVERFLOW", "x"}) == "-ERR Invalid OVERFLOW type specified\r\n");
   CHECK(h({"BITFIELD", "a", "SET", "u8", "0"}) == kSyntax);

@@ -149,7 +149,7 @@ TEST_CASE("of a long string only the chunks that change are written") {
   a[1000] = static_cast<char>(a[1000] | 1 << 4);
   CHECK(c.ask(n, {"GET", "k"}) == bulk(a));
   CHECK(chunked.get() == before);
-  CHECK(c.chunk_rows(n) == 65);
+  CHECK(c.chunk_rows(n) == 63 + 19);  // The chunks of the SET, and patches of 8 bytes.
   Cluster::replica(n).tablet().flush();
   c.h.run_for(kSecond);
   c.h.stop("one:7379");

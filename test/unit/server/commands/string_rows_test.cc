@@ -1,0 +1,243 @@
+// Strings in chunks and patches answer as strings in one row do, and a command costs only the bytes that it touches.
+#include <fmt/format.h>
+
+#include <bit>
+#include <catch2/catch.hpp>
+
+#include "server/commands/bitmap/bit_count.h"
+#include "server/commands/string/string_editor.h"
+#include "test/support/command_lines.h"
+
+namespace cairn::server {
+namespace {
+
+using test::run_line;
+using test::SessionHarness;
+
+constexpr uint64_t kProductWholeBytes = 1U << 20U;
+
+void use_product_sizes(SessionHarness& h) {
+  h.sink.is_whole = true;
+  h.sink.rows.whole_max = kProductWholeBytes;
+  h.sink.rows.chunk_bytes = 64U << 10U;
+}
+
+// Returns the layouts of all strings in chunks, and checks that they own exactly the chunk rows that exist.
+std::vector<StringLayout> audited_layouts(const SessionHarness& h) {
+  std::vector<StringLayout> layouts;
+  uint64_t rows = 0;
+  for (const auto& [key, value] : h.sink.rows.rows()) {
+    MetaRow meta;
+    if (!sharding::is_meta_row(key)) {
+      ++rows;
+    } else if (decode_meta_row(value, meta) && meta.encoding == Encoding::kChunkedString) {
+      const StringLayout& layout = layouts.emplace_back(StringLayout::decode(meta.payload).value());
+      REQUIRE(std::exchange(rows, 0) == layout.chunks() + layout.patches);
+    }
+  }
+  REQUIRE(rows == 0);
+  return layouts;
+}
+
+std::vector<std::string> drawn_string_command(SeededRandom& random) {
+  const uint64_t scale = uint64_t{4} << random.below(8);
+  const auto key = [&] { return fmt::format("k{}", random.below(3)); };
+  const auto number = [&](uint64_t end) { return std::to_string(random.below(end)); };
+  std::string bytes(random.below(uint64_t{2} << random.below(9)), random.chance(0.5) ? '\0' : '\xff');
+  for (char& byte : bytes) byte = random.chance(0.2) ? static_cast<char>(random.next()) : byte;
+  constexpr std::array kOperators{"AND", "OR", "XOR", "ONE", "DIFF", "DIFF1", "ANDOR"};
+  const std::vector<std::vector<std::string>> choices{
+      {"SET", key(), bytes, "GET"},
+      {"APPEND", key(), bytes},
+      {"SETRANGE", key(), number(scale), bytes},
+      {"SETBIT", key(), number(8 * scale), number(2)},
+      {"BITFIELD", key(), "INCRBY", "i64", number(8 * scale), "-3", "GET", "u9", number(8 * scale)},
+      {"GETRANGE", key(), number(scale), number(2 * scale)},
+      {"GETBIT", key(), number(8 * scale)},
+      {"BITCOUNT", key(), number(8 * scale), number(16 * scale), "BIT"},
+      {"BITPOS", key(), number(2), number(8 * scale), number(16 * scale), "BIT"},
+      {"BITOP", kOperators.at(random.below(kOperators.size())), key(), key(), key()},
+      {"BITOP", "NOT", key(), key()},
+      {"GETEX", key(), "EX", number(1000)},
+      {"TTL", key()},
+      {"DUMP", key()},
+      {"COPY", key(), key(), "REPLACE"},
+      {"RENAME", key(), key()},
+      {"GETDEL", key()}};
+  return choices[random.below(choices.size())];
+}
+
+TEST_CASE("strings answer alike in every form, before and after the level of patches") {
+  SessionHarness whole, split;
+  whole.sink.is_whole = split.sink.is_whole = split.sink.rows.cold = true;
+  split.sink.rows.whole_max = GENERATE(20U, 128U);
+  split.sink.rows.chunk_bytes = GENERATE(7U, 32U);
+  SeededRandom random(split.sink.rows.whole_max + split.sink.rows.chunk_bytes);
+  size_t patched = 0, apart = 0;
+  for (int step = 0; step < 4000; ++step) {
+    const bool is_old = step < 800;
+    split.sink.rows.level = is_old ? kSparseStringsLevel - 1 : kSparseStringsLevel;
+    const std::vector<std::string> words = drawn_string_command(random);
+    INFO(step << " " << words[0]);
+    split.sink.rows.cool();
+    REQUIRE(split(words) == whole(words));
+    REQUIRE(run_line(split, "MGET k0 k1 k2") == run_line(whole, "MGET k0 k1 k2"));
+    for (const StringLayout& layout : audited_layouts(split)) {
+      patched += layout.patched();
+      apart += !layout.patched() && layout.length <= split.sink.rows.whole_max;
+    }
+    if (is_old) REQUIRE(patched + apart == 0);
+  }
+  CHECK(patched > 100);
+  CHECK(apart > 100);
+}
+
+TEST_CASE("a command on a few bytes reads and logs a bounded number of them, whatever the size of the value") {
+  constexpr size_t kMeta = 200, kPatch = 2300, kChunk = 66'000;
+  struct Bound {
+    const char* line;
+    size_t read, logged;
+  };
+  const size_t size = GENERATE(16'385U, 200'000U, 1'048'576U, 3'000'000U);
+  SessionHarness h;
+  use_product_sizes(h);
+  for (const Bound& bound : std::initializer_list<Bound>{{"EXISTS k", kMeta, 0},
+                                                         {"TYPE k", kMeta, 0},
+                                                         {"TTL k", kMeta, 0},
+                                                         {"STRLEN k", kMeta, 0},
+                                                         {"OBJECT ENCODING k", kMeta, 0},
+                                                         {"MEMORY USAGE k", kMeta, 0},
+                                                         {"SETNX k v", kMeta, 0},
+                                                         {"EXPIRE k 100", kMeta, kMeta},
+                                                         {"PERSIST k", kMeta, kMeta},
+                                                         {"SET k v", kMeta, kMeta},
+                                                         {"DEL k", kMeta, kMeta},
+                                                         {"GETEX k EX 100", size + kMeta, kMeta},
+                                                         {"GETBIT k 99999", kChunk, 0},
+                                                         {"GETRANGE k 9000 9010", kChunk, 0},
+                                                         {"BITCOUNT k 9000 9010", kChunk, 0},
+                                                         {"BITPOS k 1", kChunk, 0},
+                                                         {"BITFIELD_RO k GET u8 99999", kChunk, 0},
+                                                         {"SETBIT k 80000 1", kChunk, kPatch},
+                                                         {"SETBIT k 4294967295 1", kMeta, kPatch},
+                                                         {"SETRANGE k 9000 abc", kChunk, kPatch},
+                                                         {"APPEND k abc", kChunk, kPatch},
+                                                         {"BITFIELD k INCRBY u8 99999 1", kChunk, kPatch}}) {
+    INFO(bound.line << " in " << size << " bytes");
+    h({"SET", "k", std::string(size, 'x'), "EX", "1000"});
+    CHECK(!run_line(h, bound.line).starts_with('-'));
+    CHECK(h.sink.rows.read_bytes <= bound.read);
+    CHECK(h.sink.rows.effect_bytes <= bound.logged);
+  }
+}
+
+TEST_CASE("a string of few rows moves out of its meta row once, and leaves no deleted prefix") {
+  SessionHarness h;
+  use_product_sizes(h);
+  h({"SET", "k", std::string(4097, 'x')});
+  CHECK(audited_layouts(h).empty());
+  run_line(h, "EXPIRE k 100");
+  run_line(h, "EXPIRE k 200");
+  CHECK(h.sink.rows.effect_bytes < 200);
+  const uint64_t version = audited_layouts(h).at(0).version;
+  run_line(h, "APPEND k more");
+  for (const size_t size : {kProductWholeBytes, size_t{20'000}}) {
+    h({"SET", "k", std::string(size, 'y')});
+    CHECK(audited_layouts(h).at(0).version == version);
+  }
+  run_line(h, "DEL k");
+  CHECK(h.sink.rows.rows().empty());
+  CHECK(h.sink.rows.removed_prefixes == 0);
+}
+
+TEST_CASE("a bitmap above 32 MiB stays sparse, and commands that need all of it change nothing") {
+  SessionHarness h;
+  use_product_sizes(h);
+  h.sink.rows.level = kSparseStringsLevel - 1;
+  CHECK(run_line(h, "SETBIT k 268435456 1").starts_with("-ERR bit offset"));
+  h.sink.rows.level = kSparseStringsLevel;
+  for (const char* line : {"SETBIT k 4294967295 1", "COPY k l", "SETBIT l 9 1", "BITOP XOR m k l", "RENAME m n"})
+    run_line(h, line);
+  CHECK(run_line(h, "BITCOUNT n") == ":1\r\n");
+  CHECK(run_line(h, "BITPOS k 1") == ":4294967295\r\n");
+  CHECK(test::work_of(h, "BITCOUNT k") < 100);
+  CHECK(run_line(h, "MEMORY USAGE k").size() == std::string_view(":2048\r\n").size());
+  CHECK(h.sink.rows.rows().size() == 7);
+  run_line(h, "RPUSH names k");
+  const auto before = h.sink.rows.rows();
+  for (const char* line : {"GET k", "MGET none k", "GETDEL k", "GETSET k v", "GETEX k EX 5", "SET k v GET", "DUMP k",
+                           "DIGEST k", "GETRANGE k 0 33554432", "SORT names BY nosort GET * STORE l"})
+    CHECK(run_line(h, line) == fmt::format("-{}\r\n", kTooLongToRead));
+  for (const char* line :
+       {"APPEND k v", "SETRANGE k 536870912 v", "INCR k", "INCRBYFLOAT k 1", "PFADD k v", "LCS k l", "BITOP NOT l k"})
+    CHECK(run_line(h, line).starts_with('-'));
+  std::string scattered = "BITFIELD k";
+  for (uint64_t patch = 0; patch < 21'000; ++patch) scattered += fmt::format(" SET u8 #{} 1", 2048 * patch);
+  CHECK(run_line(h, scattered) == fmt::format("-{}\r\n", kTooManyPatches));
+  CHECK(h.sink.rows.rows() == before);
+}
+
+TEST_CASE("a lost chunk or patch is an error, and does not read as zeros") {
+  SessionHarness h;
+  use_product_sizes(h);
+  h({"SET", "k", std::string(100'000, 'x')});
+  run_line(h, "SETRANGE k 5000 y");
+  h.sink.rows.remove(std::string(std::next(h.sink.rows.rows().begin(), GENERATE(0, 1, 2))->first));
+  CHECK(run_line(h, "GET k") == fmt::format("-{}\r\n", kCorruptRow));
+}
+
+TEST_CASE("the meta row of a patched string has the documented bytes") {
+  using namespace std::string_literals;
+  std::string row;
+  StringLayout{.version = 7, .length = 9, .chunk_bytes = 4, .base_length = 5, .patch_bytes = 2, .patches = 3}
+      .append_meta_row(row, 0);
+  CHECK(row == "\4\0\7\0\0\0\0\0\0\0\11\0\0\0\0\0\0\0\4\0\0\0\1\5\0\0\0\2\0\0\0\3\0\0\0"s);
+  MetaRow meta;
+  CHECK(decode_meta_row(row, meta));
+  CHECK(!decode_meta_row(row + 'x', meta));
+  for (const size_t at : {17U, 22U, 23U, 27U}) CHECK(!decode_meta_row(std::string(row).replace(at, 1, "\13"), meta));
+}
+
+TEST_CASE("PFCOUNT of a dense sketch reads only the meta row, which follows every change") {
+  SessionHarness h;
+  use_product_sizes(h);
+  h.sink.rows.cold = true;
+  const auto add = [&](const char* key, int first, int count) {
+    std::vector<std::string> words{"PFADD", key};
+    for (int i = first; i < first + count; ++i) words.push_back(std::to_string(i));
+    h.sink.rows.cool();
+    h(words);
+  };
+  h.sink.rows.level = kSparseStringsLevel - 1;
+  add("k", 0, 3000);
+  CHECK(audited_layouts(h).at(0).histogram.empty());
+  h.sink.rows.level = kSparseStringsLevel;
+  add("other", 50'000, 4000);
+  int next = 3000;
+  for (const char* line :
+       {"PING", "EXPIRE k 100", "PFMERGE k other", "SETRANGE k 5000 AAAAAAAAAAAA", "RENAME other k"}) {
+    INFO(line);
+    run_line(h, line);
+    CHECK(run_line(h, "PFCOUNT k") == run_line(h, "PFCOUNT k none"));
+    add("k", next += 5, 5);
+    const std::string from_registers = run_line(h, "PFCOUNT k none");
+    CHECK(run_line(h, "PFCOUNT k") == from_registers);
+    CHECK(h.sink.rows.read_bytes < 200);
+  }
+}
+
+TEST_CASE("all ways to count bits agree") {
+  SeededRandom random(6);
+  std::string bytes = "x";
+  for (uint64_t expected = 0; bytes.size() < 2200;) {
+    const std::string_view unaligned = std::string_view(bytes).substr(1);
+    REQUIRE(count_set_bits(unaligned) == expected);
+    REQUIRE(count_set_bits_portably(unaligned) == expected);
+    bytes += static_cast<char>(random.next());
+    expected += static_cast<uint64_t>(std::popcount(static_cast<uint8_t>(bytes.back())));
+  }
+  CHECK(count_set_bits(std::string(100'000, '\xff')) == 800'000);
+}
+
+}  // namespace
+}  // namespace cairn::server
