@@ -1,6 +1,7 @@
 // It writes the oldest encoding that holds the value, so that as many versions of Redis as possible read it.
 #include "server/commands/dump/dump.h"
 
+#include <algorithm>
 #include <bit>
 
 #include "server/commands/bloom/filter.h"
@@ -176,7 +177,17 @@ class Dump {
       if (encoding == Encoding::kSortedSet) put_u64(out_, std::bit_cast<uint64_t>(score_of(score)));
       return true;
     };
-    visit_members(rows, add, first);
+    if (rows.packed() == nullptr) return visit_members(rows, add, first);
+    // The order is always that of member rows. A restore may pack a collection, and its digest must not change.
+    std::vector<std::pair<std::string, std::string>> in_order;
+    visit_members(rows, [&](std::string_view member, std::string_view score) {
+      in_order.emplace_back(member_row(member), score);
+      return true;
+    });
+    std::ranges::sort(in_order);
+    for (const auto& [row, score] : in_order) {
+      if (row >= first && !add(member_of_row(row), score)) break;
+    }
   }
 
   void inline_hash(const KeyAccess& key) {

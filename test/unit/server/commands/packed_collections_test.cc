@@ -135,5 +135,17 @@ TEST_CASE("a queue with one large job is one row, and a capped list keeps no tri
   CHECK(h({"LINDEX", "l", "-1"}) == test::bulk(fmt::format("{:300}", 290)));
 }
 
+TEST_CASE("DUMP, on which the digests of backups rest, gives the same bytes for packed members as for rows") {
+  SessionHarness packed, rows;
+  rows.sink.rows.level = kPackedCollectionsLevel - 1;
+  for (int i = 0; i < 100; ++i) {
+    for (const Words& add : {Words{"SADD", "s", to_string(i)}, Words{"ZADD", "z", to_string(i % 7), to_string(i)}}) {
+      REQUIRE(packed(add) == rows(add));
+      REQUIRE(packed({"DUMP", add[1]}) == rows({"DUMP", add[1]}));
+    }
+  }
+  CHECK(rows_of(packed) == 2);
+}
+
 }  // namespace
 }  // namespace cairn::server::packed_collections_test
