@@ -19,6 +19,7 @@ namespace cairn::server {
 namespace {
 
 constexpr std::string_view kMalformed = "ERR internal error: the transaction could not be read";
+constexpr size_t kHeldAcrossRangesMax = size_t{128} << 20;
 // In units of a WorkBudget.
 constexpr uint64_t kWorkOfCommand = 24;
 constexpr uint64_t kWrittenBytesInUnit = 64;
@@ -198,7 +199,10 @@ std::string end_inner_command(RowView& rows, RowView::Effects start) {
   };
   if (rows.held_bytes() > kHeldBytesMax) return fmt::format("more than {} bytes of memory", kHeldBytesMax);
   if (rows.bulk != nullptr) return rows.bulk->leaves_at_most(own_entry_max(rows)) ? "" : beyond(own_entry_max(rows));
-  const bool fits = rows.written().since(start).within(shared_entry_max(rows));
+  RowView::Effects written = rows.written().since(start);
+  // Across ranges only the last write of each row is kept, and the bytes for each range are checked before the commit.
+  if (rows.across_ranges && rows.held_bytes() <= kHeldAcrossRangesMax) written.bytes = 0;
+  const bool fits = written.within(shared_entry_max(rows));
   return fits || !rows.work.expect(WorkBudget::kBackground) ? "" : beyond(shared_entry_max(rows));
 }
 

@@ -392,6 +392,15 @@ TEST_CASE_METHOD(SeveralRanges, "a leader goes on serving while a lock on its wh
   CHECK(h.run_until([&] { return locked; }, 20 * kMillisecond));
 }
 
+TEST_CASE_METHOD(SeveralRanges, "a row that a transaction changes many times counts once towards its size") {
+  Session& session = client(*nodes[0]);
+  const std::string script =
+      "redis.call('HSET', KEYS[1], 'text', string.rep('x', 4000)) "
+      "for i = 1, 11000 do redis.call('HINCRBY', KEYS[1], 'n', 1) end return redis.call('INCR', KEYS[2])";
+  CHECK(last_reply(session, {{"EVAL", script, "2", "a", "b"}}) == ":1\r\n");
+  CHECK(last_reply(session, {{"HGET", "a", "n"}}) == bulk("11000"));
+}
+
 TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock or intent of a slow node") {
   test::HarnessNode &healthy = *nodes[0], &slow = *nodes[2];
   h.distances[slow.options.addresses.peer] = 150 * kMillisecond;
