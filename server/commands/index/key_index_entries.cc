@@ -14,7 +14,8 @@ std::optional<uint64_t> take_digest(Decoder& record) {
 
 // UNIQUE must not rest on a hash whose collisions a client can make. An index with that scope has no TEXT anyway.
 bool may_have_digest(const search::Definition& index, const StoredDocument& document) {
-  return index.scope != search::Scope::kGlobal && !index.of_labels() && document.has_rows_of_values();
+  return index.scope != search::Scope::kGlobal && !index.of_labels() &&
+         (document.has_rows_of_values() || document.inline_hash_bytes() >= kSplitBytesForDigest);
 }
 
 bool is_among(const search::Definition& index, KeyIndexEntries::Indexes which) {

@@ -32,6 +32,7 @@ class StoredDocument final : public search::Document {
   bool has_rows_of_values() const {
     return found_ && (meta_.is_exploded() || (is(ValueType::kJson) && meta_.version != 0));
   }
+  size_t inline_hash_bytes() const { return fields_.empty() ? 0 : meta_.payload.size(); }
   bool is_one_live_row() const {
     return state_ == State::kRead && !(found_ && (has_rows_of_values() || meta_.is_due(ctx_.rows.expired_by_ms())));
   }

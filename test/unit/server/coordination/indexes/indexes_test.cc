@@ -161,5 +161,23 @@ TEST_CASE_METHOD(Indexed, "an index row is no change of a watched key") {
   CHECK(last_reply(session, {count("@t:{a}")}) == total(1));
 }
 
+TEST_CASE_METHOD(Indexed, "the long text of an inline hash gets a digest, and its changes are still indexed") {
+  Session& session = client(*nodes[0]);
+  create(session, {"SCOPE", "LOCAL"}, {"t", "TEXT"});
+  const std::string blanks(2000, ' ');
+  REQUIRE(last_reply(session, {{"HSET", "d1", "t", "first" + blanks}, {"HINCRBY", "d1", "n", "1"}}) == ":1\r\n");
+  h.run_for(kSecond);
+  size_t digests = 0;
+  for (const auto& [id, replica] : nodes[0]->node->replicas()) {
+    REQUIRE(replica->tablet().scan("", "", [&](std::string_view key, std::string_view value) {
+      digests += sharding::is_index_row(key) && value.starts_with('J') && value.contains("first") ? 1 : 0;
+      return true;
+    }));
+  }
+  CHECK(digests == 1);
+  REQUIRE(last_reply(session, {{"HSET", "d1", "t", "other" + blanks}}) == ":0\r\n");
+  CHECK(pipeline(session, {count("first"), count("other")}) == Words{total(0), total(1)});
+}
+
 }  // namespace
 }  // namespace cairn::server
