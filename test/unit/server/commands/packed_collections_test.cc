@@ -147,5 +147,16 @@ TEST_CASE("DUMP, on which the digests of backups rest, gives the same bytes for 
   CHECK(rows_of(packed) == 2);
 }
 
+TEST_CASE("a hash explodes at the limits of older nodes until the cluster's level has risen") {
+  const bool is_old = GENERATE(true, false);
+  SessionHarness h;
+  h.sink.rows.level = is_old ? kPackedCollectionsLevel - 1 : kPackedCollectionsLevel;
+  h({"HSET", "item", "f", std::string(64, 'x')});
+  CHECK(rows_of(h) == 1);
+  h({"HSET", "item", "f", std::string(65, 'x')});
+  for (int i = 0; i < 40; ++i) h({"HSET", "bytes", to_string(i), std::string(64, 'x')});
+  CHECK(rows_of(h) == (is_old ? 43U : 2U));
+}
+
 }  // namespace
 }  // namespace cairn::server::packed_collections_test
