@@ -25,6 +25,7 @@ from harness.command_line import cairnd
 from harness.resp import Error
 from harness.runner import Runner
 from harness.sample_data import LATER, LIBRARY, every_type
+from harness.sized_values import sized_values
 from harness.tls import Certs
 
 RUNNER = None
@@ -371,6 +372,22 @@ def a_released_backup(workspace, program):
     expect(new.call("FCALL", "one", 0) == 1, "the function")
 
 
+def a_released_backup_changed_in_place(workspace, program):
+    store = workspace.sub("store")
+    with sized_values() as values:
+        old = Place(workspace, "old", "main=" + store, binary=program)
+        values.create(old.asked)
+        values.change(old.asked, only_early=True)
+        old.send([("SAVE",)])
+        old.kill()
+        new = Place(workspace, "new", "main=" + store)
+        new.run("backup restore")
+        values.compare(new.asked, "after the restore")
+        values.change(new.asked)
+        new.kill()
+        values.compare(new.start().asked, "after changes and a restart")
+
+
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
@@ -383,6 +400,7 @@ def main():
     if RUNNER.arguments.full:
         RUNNER.check_with("MINIO", "backups_minio", minio)
     RUNNER.check_with("CAIRND_RELEASED", "backups_released", a_released_backup)
+    RUNNER.check_with("CAIRND_RELEASED", "backups_released_changed_in_place", a_released_backup_changed_in_place)
     RUNNER.finish()
 
 

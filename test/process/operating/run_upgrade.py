@@ -7,14 +7,15 @@ import signal
 import struct
 import threading
 
-from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, http_get, wait_for
+from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, http_get, http_request, wait_for
 from harness.history import check_history
 from harness.load import Load
 from harness.operations import call, get, join, merge, order, post, wait_whole
 from harness.resp import Error
 from harness.runner import Runner
+from harness.sized_values import sized_values
 
-LEVEL = 25
+LEVEL = 26
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
@@ -345,6 +346,56 @@ def index_options(workspace):
     expect([ask(first, "FT.SEARCH", name, "@id:[5 5]", "NOCONTENT") for name in ("old", "new")] == [[0], [1, b"j"]], "the paths of both indexes")
 
 
+def values_changed_in_place(workspace):
+    """Leaders of both builds change what the release has written, and each build reads the tables of the other one."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 3}, binary=RELEASED).start()
+    first, second, third = cluster.nodes
+    old_level = level_of(first)
+
+    def stop(node):
+        status, text = http_request(node.admin, "POST", "/v1/storage/flush", 60)
+        expect(status < 300, "the flush: %s" % text)
+        node.terminate()
+
+    def start(node, binary):
+        node.binary = binary
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [])
+        cluster.wait_ready()
+        cluster.wait_caught_up(lag=0)
+
+    def replace(node, binary):
+        stop(node)
+        start(node, binary)
+
+    def change_without(node, when):
+        """The other two nodes run the same build, so that build leads all ranges."""
+        stop(node)
+        wait_for(lambda: sum(len(cluster.ranges_led_by(other)) for other in cluster.nodes if other is not node) == len(cluster.ranges()), "other leaders")
+        values.change(second.wait_ready(), only_early=True)
+        values.compare(second, when)
+        start(node, node.binary)
+        values.change(node, only_early=True)
+        expect(all(level_of(each) == old_level for each in cluster.nodes), "another level in a mixed cluster")
+
+    with sized_values(has_collections=old_level >= 3) as values:
+        values.create(first)
+        replace(first, BINARY)
+        replace(second, BINARY)
+        change_without(third, "with leaders of this build")
+        replace(second, RELEASED)
+        change_without(first, "with leaders of the released build")
+        replace(second, BINARY)
+        replace(third, BINARY)
+        wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+        values.change(third)
+        cluster.kill()
+        values.compare(cluster.start().nodes[0], "after a crash at the new level")
+        values.change(first)
+        for node in cluster.nodes:
+            replace(node, BINARY)
+        values.compare(second, "after a flush and a restart at the new level")
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -361,6 +412,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "upgrade_names", lambda workspace, _: names(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_index_options", lambda workspace, _: index_options(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_values_changed_in_place", lambda workspace, _: values_changed_in_place(workspace))
     runner.finish()
 
 
