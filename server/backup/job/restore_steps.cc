@@ -278,6 +278,11 @@ class Restoration {
           "the backup may have JSON documents and Bloom filters, and the cluster takes those from level {} on",
           kRestoreInPartsLevel);
     }
+    if (saved_.level() >= kSparseStringsLevel && live_.level() < kSparseStringsLevel) {
+      return objection(
+          "the backup may have sparse bitmaps and packed hashes, and the cluster takes those from level {} on",
+          kSparseStringsLevel);
+    }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
       // The row of `default` is written without a request, so nobody else would check its level.
