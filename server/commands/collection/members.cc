@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "server/commands/arguments.h"
@@ -106,8 +107,8 @@ std::optional<std::string_view> find_member(Collection& rows, std::string_view m
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row) {
   if (const PackedItems* items = rows.packed()) {
     if (!rows.call().spend(rows.count)) return;
-    const size_t first = first_row.empty() ? 0 : index_of_member(rows, *items, member_of_row(first_row));
-    for (size_t index = first; index < items->size(); ++index) {
+    CAIRN_ASSERT_MSG(first_row.empty(), "a packed collection has no rows to resume at");
+    for (size_t index = 0; index < items->size(); ++index) {
       const std::string_view item = (*items)[index], value = item.substr(0, packed_value_bytes(rows));
       if (!visit(item.substr(value.size()), value)) break;
     }

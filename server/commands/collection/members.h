@@ -23,7 +23,7 @@ void pack_if_small(Collection& rows);
 
 // Returns the value of a member, which in a sorted set is its score. It is valid until the collection changes.
 std::optional<std::string_view> find_member(Collection& rows, std::string_view member);
-// Calls `visit(member, value)`. With `first_row`, it resumes an earlier visit of the same state at that member.
+// Calls `visit(member, value)`. Only a collection that is not packed can be visited from a `first_row` on.
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
 // Returns random member indexes, each with the same chance. With a negative `count` they may repeat.

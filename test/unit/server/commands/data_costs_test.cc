@@ -64,6 +64,7 @@ TEST_CASE("cutting a sorted set down to its ends costs what stays, and keeps the
 
 TEST_CASE("SPOP of a large share gives each member once, and keeps the others") {
   SessionHarness h;
+  h.sink.rows.packed_bytes_max = 0;  // The rows of the remaining members are counted below.
   const auto members = fill_numbers(h, "SADD", "s", 0, 1000);
   run_line(h, "EXPIRE s 100");
   h.sink.rows.cold = GENERATE(false, true);
