@@ -160,7 +160,7 @@ TEST_CASE("a secret's file may have a byte order mark, and must say something") 
   const auto both = load(
       {"", {{"data_dir", "d"}}, {{"CAIRN_REQUIREPASS", "x"}, {"CAIRN_REQUIREPASS_FILE", folder.file("secret", "y")}}});
   CHECK(both.error().message ==
-        "environment CAIRN_REQUIREPASS_FILE: is set beside CAIRN_REQUIREPASS; take one of them away");
+        "environment CAIRN_REQUIREPASS_FILE: is set together with CAIRN_REQUIREPASS; take one of them away");
 }
 
 TEST_CASE("a misspelt variable is refused, and those of others are left alone") {
