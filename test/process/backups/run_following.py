@@ -88,12 +88,12 @@ def odd_files(workspace):
         manifest = Path(workspace.sub("folder"), "a.manifest")
         manifest.with_name("base").write_bytes(good[:-1])
         manifest.with_name("more").write_bytes(good)
-        for text, says, code in (("file base seq 1 type b\nfile more seq 1 type i\n", "cut off, and further files follow", 1),
+        for text, says, code in (("file base seq 1 type b\nfile more seq 1 type i\n", "truncated, and further files follow", 1),
                                  ("file lost seq 1 type i\n", "No such file", 2), ("file ../file seq 1 type b\n", "malformed", 2)):
             manifest.write_text(text)
             cairnd("import", to(node), manifest.parent, code=code, says=says)
         expect(content(new) == {"libraries": []}, "a refused import has written")
-        take(good + aof("BF.ADD filter 1", "MULTI", "SET open 1", "EXEC")[:-1], "is cut off; like Redis", "--skip-unsupported", code=0)
+        take(good + aof("BF.ADD filter 1", "MULTI", "SET open 1", "EXEC")[:-1], "is truncated; like Redis", "--skip-unsupported", code=0)
         expect(new("MGET", "gone", "late", "due", "count", "other", "open") == [None, b"ab", None, b"1", b"1", None], "the keys")
         new("FLUSHALL")
         for _ in range(2):  # The second run finds the offsets of the first.

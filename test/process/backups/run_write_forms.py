@@ -92,10 +92,10 @@ def left_out_keys(workspace):
                           ("SET", "late", 1), ("SET", "late", LARGE)])
         for _ in range(2):  # An importer that is killed knows the names again, whether or not it has reached a checkpoint.
             with importing(workspace, old, *options):
-                run_all(old, [("SETBIT", "bits", 1, 1), ("SETBIT", "bits", 300_000_000, 1), ("SETBIT", "bits", 2, 1), ("INCR", "{bits}count"),
+                run_all(old, [("SETBIT", "bits", 1, 1), ("SETRANGE", "bits", 37_500_000, "x"), ("SETBIT", "bits", 2, 1), ("INCR", "{bits}count"),
                               ("APPEND", "target", "x"), ("APPEND", "late", "x")])
         text = cairnd("import", *options, of(old), "--switch", "--pause=0", "--left-out", file, says="; 11 keys left out", cwd=workspace.path)
-        expect("limits.command_bytes in a hash: 'hash'" in text and "refused SETBIT: 'bits'" in text, text)
+        expect("limits.command_bytes in a hash: 'hash'" in text and "refused SETRANGE: 'bits'" in text, text)
         absent = {(0, key) for key in "target changed copy queue working set union hash late bits".split()} | {(2, "moved")}
         expect(listed(file).keys() == absent, listed(file))
         wanted = {key: value for key, value in content(old).items() if key == "libraries" or (key[0], key[1].decode()) not in absent}

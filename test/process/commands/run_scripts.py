@@ -87,7 +87,7 @@ def limits(workspace):
     with Client(port, 60) as client, Client(port) as subscriber:
         subscriber("SUBSCRIBE", "c")
         for script, cause in (("local t = {} while true do t[#t + 1] = string.rep('x', 1e5) .. #t end", "memory"),
-                              ("for i = 1, 99 do redis.call('set', i, string.rep('x', 1e6)) end", "would write"),
+                              ("for i = 1, 9900 do redis.call('set', i, string.rep('x', 1e4)) end", "would write"),
                               ("for i = 1, 99 do redis.call('publish', 'c', string.rep('x', 1e6)) end", "messages"),
                               ("local function f() return 1 + f() end f()", "stack overflow"), (" " * (5 << 20), "bytes")):
             reply = client("EVAL", script, 0)
