@@ -1,1 +1,5 @@
 cairn_library(cairn_base DIRS . LIBS cairn::xxhash ZOO)
+set_source_files_properties(hash_avx2.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  set_source_files_properties(hash_avx2.cc PROPERTIES COMPILE_OPTIONS "-mavx2;-O2;-funroll-loops")
+endif()

@@ -5,6 +5,8 @@
 #include <array>
 #include <cstring>
 
+#include "base/hash_avx2.h"
+
 #if defined(__x86_64__)
 #include <nmmintrin.h>
 #elif defined(__aarch64__)
@@ -108,6 +110,9 @@ uint32_t crc32c(std::string_view bytes, uint32_t seed) {
 
 uint64_t hash64(std::string_view bytes) { return XXH3_64bits(bytes.data(), bytes.size()); }
 uint64_t hash64(std::string_view bytes, uint64_t seed) {
+#if defined(__x86_64__)
+  if (__builtin_cpu_supports("avx2") > 0) return hash64_with_avx2(bytes.data(), bytes.size(), seed);
+#endif
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 

@@ -17,6 +17,12 @@ TEST_CASE("crc32c matches the vectors of RFC 3720 B.4") {
   CHECK(crc32c("6789", crc32c("12345")) == 0xE3069283u);
 }
 
+TEST_CASE("the seeded hash, which may use AVX2, agrees with the plain one at any length") {
+  SeededRandom random(1);
+  for (std::string bytes; bytes.size() < 3000; bytes += static_cast<char>(random.next()))
+    REQUIRE(hash64(bytes, 0) == hash64(bytes));
+}
+
 TEST_CASE("crc32c of long input equals the sum of its single bytes, at any length and alignment") {
   SeededRandom random(1);
   std::string bytes(4000, '\0');
