@@ -58,6 +58,9 @@ void StoreCensus::write_sums() {
   StoredSums sums;
   for (const RangeId range : store_.tablets()) {
     const TabletImpl& tablet = *store_.find_impl(range);
+    // A tablet whose tables could not be opened looks empty. If the next start can read them, that count would be
+    // wrong.
+    if (tablet.damaged()) continue;
     if (const auto rows = tablet.table_rows()) sums[tablet.life()] = {tablet.flushed().index, *rows};
   }
   auto write = [this, shared = store_.shared(), path = sums_path_, bytes = encode_row_sums(sums),

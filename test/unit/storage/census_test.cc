@@ -328,6 +328,21 @@ TEST_CASE("the next start knows the number of rows without reading them") {
   CHECK(f.tablet()->row_sum() == RowSum{500, 500});
 }
 
+TEST_CASE("a start that cannot read a table saves no number of rows for the next one") {
+  Counted f(1);
+  for (uint64_t i = 1; i <= 10; ++i) put(f.tablet(), i, "k" + std::to_string(i), "v");
+  f.tablet()->flush();
+  f.machine.settle();
+  const std::string path = "/data/sst/" + f.fs.list("/data/sst")->front(), bytes = *read_file(f.fs, path);
+  REQUIRE(write_file_atomic(f.fs, path, "short"));
+  REQUIRE(f.open());
+  StoreCensus::of(*f.store)->save_sums();
+  while (!StoreCensus::of(*f.store)->save_sums_now()) REQUIRE(f.machine.step());
+  REQUIRE(write_file_atomic(f.fs, path, bytes));
+  REQUIRE(f.open());
+  CHECK(f.count().rows == 10);
+}
+
 TEST_CASE("the saved number of rows follows lookups that end after their flush, and a stop need not wait for it") {
   const bool stops = GENERATE(false, true);
   for (uint64_t seed = 1; seed <= 20; ++seed) {
