@@ -24,6 +24,9 @@ struct ConnectionSettings {
   Duration output_soft_time = 60 * kSecond;
 };
 
+enum class ClientMode : uint8_t { kAuto, kStandalone };
+enum class SentinelMaster : uint8_t { kShared, kSelf };
+
 // Of all sessions.
 struct SharedSettings {
   bool latency_tracking = true;                      // histograms of commands
@@ -40,6 +43,8 @@ struct SharedSettings {
   Duration users_staleness_max = 0;  // without an answer of group 0; then commands are refused. 0: no limit
   std::string second_password;       // accepted like requirepass; empty: there is none
   std::string sentinel_names = {};   // The names of the master for SENTINEL, separated by blanks or commas.
+  SentinelMaster sentinel_master = SentinelMaster::kShared;
+  ClientMode mode = ClientMode::kAuto;
 
   uint64_t latency_threshold_ms() const { return latency_threshold / kMillisecond; }
   // For the slow log or the latency monitor.

@@ -141,6 +141,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kNodeNamesLevel, "nodes have [names](../operating/running.md#node-names)"},
     {kSparseStringsLevel, "bitmaps are sparse, and bit offsets reach 2^32 - 1"},
     {kPackedCollectionsLevel, "small collections are packed into one row"},
+    {kSentinelMasterLevel, "all [sentinels](../using/clients.md#sentinel) name the same master"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -42,6 +42,7 @@ struct ClusterRecord {
   // These two exist from kRangesMinLevel and kCrossingMergesLevel on.
   uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
   std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
+  NodeId sentinel_master = {};         // The node that all sentinels name, from kSentinelMasterLevel on. 0: none yet.
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };

@@ -88,7 +88,11 @@ inline constexpr uint32_t kListedChunksLevel = 24;
 inline constexpr uint32_t kNodeNamesLevel = 25;
 inline constexpr uint32_t kSparseStringsLevel = 26;
 inline constexpr uint32_t kPackedCollectionsLevel = 26;
+inline constexpr uint32_t kSentinelMasterLevel = 27;
+inline constexpr uint32_t kStreamClaimLevel = 27;
+inline constexpr uint32_t kQueuedCommandsLevel = 27;
+inline constexpr uint32_t kReplyOutcomesLevel = 27;
 
-inline constexpr uint32_t kBuildLevel = 26;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 27;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server

@@ -15,7 +15,7 @@ from harness.resp import Error
 from harness.runner import Runner
 from harness.sized_values import sized_values
 
-LEVEL = 26
+LEVEL = 27
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
