@@ -28,6 +28,8 @@ using C = NodeConfig;
 constexpr std::array<std::string_view, 3> kAdminTlsNames = {"off", "accept", "require"};
 constexpr std::array<std::string_view, 3> kTlsAuthNames = {"no", "optional", "required"};
 constexpr std::array<std::string_view, 2> kTlsUserNames = {"off", "cn"};
+constexpr std::array<std::string_view, 2> kClientModeNames = {"auto", "standalone"};
+constexpr std::array<std::string_view, 2> kSentinelMasterNames = {"shared", "self"};
 
 constexpr std::string_view kRedirectNames[] = {"auto", "always", "never"};  // in the order of RedirectMode
 RedirectMode parse_redirect(std::string_view name) {
@@ -125,6 +127,9 @@ constexpr KeySpec kKeys[] = {
      3600 * kSecond, kReload},
     {"client.max", KeyKind::kCount, "[1, 1000000]", "client connections; more are refused with an error",
      NUMBER(connections.clients_max), 1, 1'000'000, kReload},
+    {"client.mode", KeyKind::kChoice, "auto | standalone",
+     "standalone: the client port looks like a single Redis, and cluster clients connect to the cluster port",
+     NAMED(sessions.mode, kClientModeNames), 0, 0, kReload},
     {"client.output_hard_bytes", KeyKind::kBytes, "[0, 64GiB]",
      "a client with more unsent replies is disconnected; 0: no limit", NUMBER(connections.output_hard), 0, 64ull << 30,
      kReload},
@@ -209,6 +214,9 @@ constexpr KeySpec kKeys[] = {
     {"cluster.replication_factor", KeyKind::kCount, "[1, 7]",
      "replicas of a range, limited by the number of nodes; used once, when the cluster is created",
      NUMBER(node.replication_factor), 1, 7},
+    {"cluster.sentinel_master", KeyKind::kChoice, "shared | self",
+     "shared: all nodes name the same master to Sentinel clients; self: a healthy node names itself",
+     NAMED(sessions.sentinel_master, kSentinelMasterNames), 0, 0, kReload},
     {"cluster.sentinel_names", KeyKind::kText, "names, at most 1024 bytes",
      "master names by which Sentinel clients find this cluster; default: mymaster", TEXT(sessions.sentinel_names), 0, 0,
      kReload, kSeveral},

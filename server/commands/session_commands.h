@@ -128,7 +128,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .differs = "As BGSAVE. Only this connection waits"},
     {.name = "SENTINEL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands by which Sentinel clients find a node", .since = "2.8.4",
-     .differs = "Every node answers as a sentinel, and names itself or a healthy node as the master. [Sentinel](../using/clients.md#sentinel)",
+     .differs = "Every node answers as a sentinel, and all name the same healthy node as the master. [Sentinel](../using/clients.md#sentinel)",
      .rule_level = kSentinelRulesLevel},
     {.name = "SLOWLOG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the log of slow commands", .since = "2.2.12",

@@ -50,13 +50,13 @@ void Node::tick() {
   joining_.announce();
   reports_.tick(now);
   recovery_.tick(now);
+  sentinel_.tick(now);  // A failover must not wait behind the planner's writes.
   planner_.tick();
   leaderships_.hand_back();
   data_plane_.repairs().tick();
   health_.tick(now);
   scrubs_.tick();
   memory_.tick();
-  sentinel_.tick();
   loop_.run_after(data_plane_.storage().log_rests() ? kRestingTick : kTick, [this] { tick(); });
 }
 

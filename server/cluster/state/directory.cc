@@ -60,8 +60,8 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  const bool follows_traffic = ranges_min != 0 || !crossing.empty();
-  if (last_keyspace == 0 && given_up.empty() && !cluster_ports && !follows_traffic) return out;
+  const bool has_later_fields = ranges_min != 0 || !crossing.empty() || sentinel_master.value != 0;
+  if (last_keyspace == 0 && given_up.empty() && !cluster_ports && !has_later_fields) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
   put_varint(out, last_range.value);
@@ -69,11 +69,12 @@ std::string ClusterRecord::encode() const {
   for (const NodeId node : given_up) put_varint(out, node.value);
   put_varint(out, dropped.size());
   for (const RangeId range : dropped) put_varint(out, range.value);
-  if (cluster_ports || follows_traffic) put_u8(out, cluster_ports ? 1 : 0);
-  if (!follows_traffic) return out;
+  if (cluster_ports || has_later_fields) put_u8(out, cluster_ports ? 1 : 0);
+  if (!has_later_fields) return out;
   put_varint(out, ranges_min);
   put_varint(out, crossing.size());
   for (const KeyspaceId keyspace : crossing) put_varint(out, keyspace.value);
+  if (sentinel_master.value != 0) put_varint(out, sentinel_master.value);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -100,6 +101,7 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left)
       r.crossing.insert(KeyspaceId{static_cast<uint32_t>(in.varint())});
   }
+  if (in.ok() && !in.at_end()) r.sentinel_master = in.number<NodeIdTag>();
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;

@@ -137,6 +137,7 @@ PlannerFacts PlannerDriver::facts() const {
     cluster.level = kBuildLevel;
     cluster.rebalancing = options.rebalancing;
     cluster.cluster_ports = !options.whole;
+    cluster.sentinel_master = facts.self;
     NodeRecord founder{facts.self, state_.identity.uuid, options.addresses};
     founder.name = options.name;
     founder.internal = options.internal;

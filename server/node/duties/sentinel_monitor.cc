@@ -1,10 +1,14 @@
 #include "server/node/duties/sentinel_monitor.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 #include "server/cluster/wire/address.h"
 #include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/planner_driver.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -13,6 +17,10 @@ namespace {
 // Most clients find another node by themselves as soon as their connection breaks, and ioredis gives up for good if
 // +switch-master reaches it during that search. So every message waits this long, which also keeps them in order.
 constexpr Duration kAnnouncementDelay = kSecond;
+// Keys are served even if the system range has no majority. So after this time each sentinel chooses a successor by the
+// rule that the leader of the system range would use.
+constexpr Duration kFailoverTimeout = 1500 * kMillisecond;
+constexpr Duration kLongStall = 400 * kMillisecond;  // Other nodes may take a node for dead if it stalls for so long.
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
 // operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
@@ -43,7 +51,66 @@ SentinelView SentinelMonitor::view(ListenerKind kind) const {
     if (record.membership != Membership::kLost) add(id == view.self ? own : record, state_of(record));
   }
   if (state_.directory.nodes().empty()) add(own, SentinelNode::State::kDown);
+  if (data_plane_.router().hub().settings.sentinel_master == config::SentinelMaster::kShared) {
+    view.shared_master = recorded_master();
+    view.record = record_state();
+  }
   return view;
+}
+
+NodeId SentinelMonitor::recorded_master() const {
+  const std::optional<ClusterRecord>& cluster = state_.directory.cluster();
+  return cluster ? cluster->sentinel_master : NodeId();
+}
+
+SentinelView::Record SentinelMonitor::record_state() const {
+  using Record = SentinelView::Record;
+  const Instant now = loop_.now();
+  const bool may_be_stale = refreshed_at_ <= lost_contact_at_ || may_have_been_replaced(now);
+  if (may_be_stale && state_.directory.nodes().size() > 1) return Record::kStale;
+  return last_tick_ - master_seen_at_ > kFailoverTimeout ? Record::kOverdue : Record::kCurrent;
+}
+
+bool SentinelMonitor::may_have_been_replaced(Instant now) const {
+  return recorded_master() == state_.identity.node && now - last_tick_ > kLongStall;
+}
+
+// A former master that returns still finds itself in its own replica of the metadata. If it answered from that, clients
+// would fail over to it and back again. A read that fails counts too, because then no newer record can be had.
+void SentinelMonitor::refresh_record(Instant now) {
+  if (state_.first_life && state_.directory.ranges().empty()) {
+    refreshed_at_ = now;  // A new node has no old record.
+  } else if (may_have_been_replaced(now) || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
+    lost_contact_at_ = master_seen_at_ = now;
+  } else if (refreshed_at_ <= lost_contact_at_ && !std::exchange(is_refreshing_, true)) {
+    data_plane_.system_rows().learn_keyspaces([this, now](std::string_view) {
+      is_refreshing_ = false;
+      refreshed_at_ = now;
+    });
+  }
+}
+
+// A failover closes the connections of many clients, so a master is replaced only by a node in a better state.
+void SentinelMonitor::check_master(Instant now) {
+  using State = SentinelNode::State;
+  const auto& nodes = state_.directory.nodes();
+  const auto state_of_member = [&](NodeId id) {
+    const auto found = nodes.find(id);
+    return found == nodes.end() || found->second.membership == Membership::kLost ? State::kDown
+                                                                                 : state_of(found->second);
+  };
+  const State state = state_of_member(recorded_master());
+  if (state != State::kDown) master_seen_at_ = now;
+  if (state == State::kUp || state == State::kUnseen || !data_plane_.leads_system() || planner_.writing()) return;
+
+  SentinelView members{.self = state_.identity.node, .nodes = {}, .shared_master = recorded_master()};
+  for (const auto& [id, record] : nodes) members.nodes.push_back({.id = id, .state = state_of_member(id)});
+  const SentinelNode* successor = members.best_candidate();
+  if (successor == nullptr || successor->id == recorded_master()) return;
+  ClusterRecord cluster = *state_.directory.cluster();
+  cluster.sentinel_master = successor->id;
+  planner_.write({.rows = {{cluster_row_key(), cluster.encode()}},
+                  .events = {fmt::format("node {} becomes the master for Sentinel clients", successor->id.value)}});
 }
 
 SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
@@ -86,7 +153,14 @@ bool SentinelMonitor::is_heard_by_a_peer(NodeId node) const {
   });
 }
 
-void SentinelMonitor::tick() {
+void SentinelMonitor::tick(Instant now) {
+  refresh_record(now);
+  if (state_.directory.level() >= kSentinelMasterLevel) check_master(now);
+  last_tick_ = now;
+  publish_events();
+}
+
+void SentinelMonitor::publish_events() {
   const SessionHub& own = data_plane_.router().hub();
   if (!has_sentinel_listeners(own)) {
     for (SentinelEvents& events : events_) events.forget();

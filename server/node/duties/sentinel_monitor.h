@@ -1,5 +1,5 @@
 // A node's work as a sentinel: it judges which nodes Sentinel clients may use, and tells its subscribers when one of
-// them stops serving. It sends nothing to other nodes, because their heartbeats say all that it needs.
+// them stops serving. On the leader of the system range, it also replaces the master that all sentinels name.
 #pragma once
 
 #include <array>
@@ -12,19 +12,32 @@
 namespace cairn::server {
 
 struct NodeRecord;
+class PlannerDriver;
 
 class SentinelMonitor : NodePart {
  public:
-  explicit SentinelMonitor(const NodePart& part) : NodePart(part) {}
+  SentinelMonitor(const NodePart& part, PlannerDriver& planner) : NodePart(part), planner_(planner) {}
 
   SentinelView view(ListenerKind kind) const;  // The view has the addresses for connections of that kind.
-  void tick();
+  void tick(Instant now);
 
  private:
+  NodeId recorded_master() const;
+  SentinelView::Record record_state() const;
+  bool may_have_been_replaced(Instant now) const;
+  void refresh_record(Instant now);
+  void check_master(Instant now);
+  void publish_events();
   SentinelNode::State state_of(const NodeRecord& record) const;
   bool is_with_majority(const std::function<bool(NodeId)>& hears) const;
   bool is_heard_by_a_peer(NodeId node) const;
 
+  PlannerDriver& planner_;
+  Instant last_tick_ = 0;
+  Instant master_seen_at_ = 0;  // The last time at which the recorded master was not down.
+  // The record is current if a read of the system range has finished that began after the last loss of contact.
+  Instant lost_contact_at_ = 0, refreshed_at_ = 0;
+  bool is_refreshing_ = false;
   std::array<SentinelEvents, kListenerKinds.size()> events_;  // For each of kListenerKinds.
 };
 

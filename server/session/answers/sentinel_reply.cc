@@ -14,23 +14,31 @@ namespace {
 
 using SentinelFields = std::vector<std::pair<std::string_view, std::string>>;
 
-// A node that advertises a wildcard is best reached where this client has reached it.
+// A node that advertises a wildcard is best reached where this client has reached it. The same holds for other nodes on
+// its machine, one of which may be the master.
 SentinelView sentinel_view_for(const ConnectionCall& call) {
   SentinelView view = call.hub.sentinel_view ? call.hub.sentinel_view(call.client.listener_kind()) : SentinelView();
-  const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
+  const SentinelNode* self = view.find(view.self);
   const std::string& reached = call.client.local_address;
-  if (self != view.nodes.end() && self->host_is_guessed && reached.contains(':')) {
-    self->host = reached.substr(0, reached.rfind(':'));
-    std::erase_if(self->host, [](char c) { return c == '[' || c == ']'; });
+  if (self == nullptr || !self->host_is_guessed || !reached.contains(':')) return view;
+  const std::string own_host = self->host;
+  for (SentinelNode& node : view.nodes) {
+    if (!node.host_is_guessed || node.host != own_host) continue;
+    node.host = reached.substr(0, reached.rfind(':'));
+    std::erase_if(node.host, [](char c) { return c == '[' || c == ']'; });
   }
   return view;
 }
 
 // Without a master the replies describe this node, as a master that is down.
 SentinelNode master_or_self(const SentinelView& view) {
-  if (const SentinelNode* master = view.master()) return *master;
-  const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
-  return self != view.nodes.end() ? *self : SentinelNode{view.self};
+  const SentinelNode* master = view.master();
+  const SentinelNode* described = master != nullptr ? master : view.find(view.self);
+  SentinelNode node = described != nullptr ? *described : SentinelNode{view.self};
+  // A shared master that only other nodes reach still serves its clients.
+  const bool is_up = master != nullptr && master->state != SentinelNode::State::kDown;
+  node.state = is_up ? SentinelNode::State::kUp : SentinelNode::State::kDown;
+  return node;
 }
 
 void write_instance(std::string name, const SentinelNode& node, std::string flags, const SentinelFields& further,
@@ -83,11 +91,11 @@ void write_replicas(const SentinelView& view, bool by_older_name, RespWriter& re
 
 // The nodes do not tell each other their Sentinel ports. Each lies as far from its client port as this node's does.
 int64_t distance_of_sentinel_ports(const SentinelView& view, const ClientState& client) {
-  const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
+  const SentinelNode* self = view.find(view.self);
   const std::string_view address = client.local_address;
   int64_t port = 0;
   const bool has_own_port = client.sentinel_port && parse_integer(address.substr(address.rfind(':') + 1), port);
-  return has_own_port && self != view.nodes.end() ? port - self->port : 0;
+  return has_own_port && self != nullptr ? port - self->port : 0;
 }
 
 void write_sentinels(const SentinelView& view, int64_t port_distance, RespWriter& reply) {
@@ -115,8 +123,8 @@ void answer_sentinel(const ConnectionCall& call) {
   const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
   RespWriter& reply = call.reply;
   if (subcommand == "MYID") {
-    const auto self = std::ranges::find(view.nodes, view.self, &SentinelNode::id);
-    if (self == view.nodes.end() || view.self.value == 0)
+    const SentinelNode* self = view.find(view.self);
+    if (self == nullptr || view.self.value == 0)
       return reply.error("CLUSTERDOWN this node is not a member of its cluster yet");
     return reply.bulk(self->run_id);
   }
@@ -141,7 +149,6 @@ void answer_sentinel_info(const ConnectionCall& call) {
   InfoSections sections = call.sink.info_sections();
   std::erase_if(sections, [](const auto& section) { return section.first != "server"; });
   if (sections.empty()) sections.emplace_back().first = "server";
-  std::erase_if(sections[0].second, [](const auto& field) { return field.first == "redis_mode"; });
   sections[0].second.emplace_back("redis_mode", "sentinel");
 
   const SentinelView view = sentinel_view_for(call);

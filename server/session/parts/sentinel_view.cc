@@ -9,26 +9,34 @@
 namespace cairn::server {
 namespace {
 
-void announce_change(const SentinelNode& before, SentinelNode::State now, const SentinelNode& master,
-                     std::string_view name, std::vector<SentinelEvents::Message>& messages) {
-  const auto as_replica = [&] {
-    return fmt::format("slave {0}:{1} {0} {1} @ {2} {3} {4}", before.host, before.port, name, master.host, master.port);
-  };
-  if (now > before.state && before.id != master.id) {
-    messages.push_back({"+sdown", as_replica()});
-    messages.push_back(
-        {"+switch-master", fmt::format("{} {} {} {} {}", name, before.host, before.port, master.host, master.port)});
-  } else if (now < before.state && now == SentinelNode::State::kUp) {
-    messages.push_back({"-sdown", as_replica()});
-  }
+std::string describe_replica(const SentinelNode& replica, const SentinelNode& master, std::string_view name) {
+  return fmt::format("slave {0}:{1} {0} {1} @ {2} {3} {4}", replica.host, replica.port, name, master.host, master.port);
+}
+
+SentinelEvents::Message switch_master(const SentinelNode& from, const SentinelNode& to, std::string_view name) {
+  return {"+switch-master", fmt::format("{} {} {} {} {}", name, from.host, from.port, to.host, to.port)};
 }
 
 }  // namespace
 
-const SentinelNode* SentinelView::master() const {
-  const auto best = std::ranges::min_element(
-      nodes, {}, [this](const SentinelNode& node) { return std::tuple(node.state, node.id < self, node.id); });
+const SentinelNode* SentinelView::find(NodeId id) const {
+  const auto found = std::ranges::find(nodes, id, &SentinelNode::id);
+  return found != nodes.end() ? &*found : nullptr;
+}
+
+const SentinelNode* SentinelView::best_candidate() const {
+  const NodeId preferred = shared_master.value != 0 ? shared_master : self;
+  const auto best = std::ranges::min_element(nodes, {}, [preferred](const SentinelNode& node) {
+    return std::tuple(node.state, node.id < preferred, node.id);
+  });
   return best != nodes.end() && best->serves() ? &*best : nullptr;
+}
+
+const SentinelNode* SentinelView::master() const {
+  if (shared_master.value == 0) return best_candidate();
+  if (record == Record::kStale) return nullptr;
+  const SentinelNode* shared = find(shared_master);
+  return shared == nullptr || record == Record::kOverdue ? best_candidate() : shared;
 }
 
 std::vector<std::string_view> sentinel_names(std::string_view configured) {
@@ -47,7 +55,7 @@ std::vector<std::string_view> sentinel_names(std::string_view configured) {
 std::vector<SentinelEvents::Message> SentinelEvents::follow(const SentinelView& view,
                                                             const std::vector<std::string_view>& names) {
   const SentinelNode* master = view.master();
-  if (master == nullptr) return {};
+  if (master == nullptr || master->state == SentinelNode::State::kDown) return {};
   // A node that is being cut off loses its peers one by one. If it announced the loss of a peer that others still
   // hear, it would call clients to itself just before it fails.
   std::map<NodeId, SentinelNode> present;
@@ -59,11 +67,24 @@ std::vector<SentinelEvents::Message> SentinelEvents::follow(const SentinelView& 
     }
   }
   std::vector<Message> messages;
+  const bool is_shared = view.shared_master.value != 0;
+  if (is_shared && !announced_.empty() &&
+      std::tie(master_.host, master_.port) != std::tie(master->host, master->port)) {
+    for (const std::string_view name : names) messages.push_back(switch_master(master_, *master, name));
+  }
   for (const auto& [id, before] : announced_) {
     const auto found = present.find(id);
     const SentinelNode::State now = found != present.end() ? found->second.state : SentinelNode::State::kDown;
-    for (const std::string_view name : names) announce_change(before, now, *master, name, messages);
+    for (const std::string_view name : names) {
+      if (now > before.state && id != master->id) {
+        messages.push_back({"+sdown", describe_replica(before, *master, name)});
+        if (!is_shared) messages.push_back(switch_master(before, *master, name));
+      } else if (now < before.state && now == SentinelNode::State::kUp) {
+        messages.push_back({"-sdown", describe_replica(before, *master, name)});
+      }
+    }
   }
+  master_ = *master;
   announced_ = std::move(present);
   return messages;
 }

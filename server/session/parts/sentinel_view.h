@@ -1,5 +1,5 @@
 // The cluster as a Sentinel client sees it: one master, its replicas, and their sentinels (docs/using/clients.md).
-// Every node takes writes, so each one names itself as the master while it is well. Pure.
+// Every node takes writes, so any of them can be the master, and a wrong choice never costs data. Pure.
 #pragma once
 
 #include <cstdint>
@@ -35,8 +35,20 @@ struct SentinelView {
   // The nodes that have a port of the client's kind, with or without TLS. They are sorted by id.
   std::vector<SentinelNode> nodes;
 
-  // The node that clients should use. Among nodes of the best state it is this one, or else the next one by id, so that
-  // the clients of different nodes go to different places. Null: no node serves.
+  // The master that the cluster's metadata records for all sentinels. 0: this node prefers itself.
+  NodeId shared_master = {};
+  enum class Record : uint8_t {
+    kCurrent,
+    kStale,    // This node has been out of contact, and may have missed a failover.
+    kOverdue,  // The shared master is down, and the system range has failed to replace it in time.
+  };
+  Record record = Record::kCurrent;
+
+  const SentinelNode* find(NodeId id) const;
+  // Among the nodes of the best state, this is the preferred one, or else the next one by id. Null: no node serves.
+  const SentinelNode* best_candidate() const;
+  // The node that clients should use. Like Redis Sentinel, a node goes on naming a failed shared master until the
+  // failover, because clients take every other answer for one. Null: the client should ask another sentinel.
   const SentinelNode* master() const;
 };
 
@@ -51,13 +63,14 @@ class SentinelEvents {
     std::string text;
   };
 
-  // A client may have its master from any node. So whenever some node stops serving, +switch-master leads from that
-  // node to the master of `view`. While there is no master, the messages are held back.
+  // With a shared master, +switch-master announces each change of it. Otherwise a client may have any node as its
+  // master, so the message is sent whenever some node stops serving. While there is no master, all are held back.
   std::vector<Message> follow(const SentinelView& view, const std::vector<std::string_view>& names);
   void forget() { announced_.clear(); }  // The next view is taken as it is, without messages.
 
  private:
   std::map<NodeId, SentinelNode> announced_;  // Invariant: no state is kUnseen.
+  SentinelNode master_;                       // The master of the last view. It is valid unless `announced_` is empty.
 };
 
 }  // namespace cairn::server

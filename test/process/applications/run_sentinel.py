@@ -8,6 +8,7 @@ between two acknowledged writes, or between two jobs that a worker runs."""
 import collections
 import contextlib
 import os
+import random
 import select
 import statistics
 import time
@@ -86,7 +87,7 @@ class Clients:
         return wait_for(look, "a connection of " + name)
 
     def take_away(self, victim, how):
-        """Every other node tells a subscriber, such as Jedis, to come from the victim to itself. Returns the pauses."""
+        """If the victim is the master, every other node sends a subscriber, such as Jedis, to the new one. Returns the pauses."""
         others = [member for member in self.cluster.nodes if member is not victim]
         with contextlib.ExitStack() as stack:
             listeners = [stack.enter_context(Client(member.client)) for member in others]
@@ -95,22 +96,33 @@ class Clients:
                     listener("AUTH", self.password)
                 listener("SUBSCRIBE", "+switch-master")
             self.await_progress()
+            if victim is not self.agreed_master():
+                return self.await_progress(how)
             pauses = self.await_progress(how, listeners)
+            master = self.agreed_master()
             for listener in listeners:
                 message = listener.read()[2].decode()
-                expect(message == "mymaster 127.0.0.1 %d 127.0.0.1 %d" % (victim.client, listener.port), "+switch-master says " + message)
+                expect(message == "mymaster 127.0.0.1 %d 127.0.0.1 %d" % (victim.client, master.client), "+switch-master says " + message)
         return pauses
 
     def allow_errors(self):
         for application in self.applications.values():
             application.kills += 1
 
+    def agreed_master(self):
+        def named_by(member):
+            with self.connect(member) as client:
+                return client("SENTINEL", "get-master-addr-by-name", "mymaster")
+
+        def look():
+            running = [member for member in self.cluster.nodes if member.running()]
+            answers = [named_by(member) for member in running]
+            return next((member for member in running if answers == [[b"127.0.0.1", b"%d" % self.port_of(member)]] * len(running)), None)
+        return wait_for(look, "all sentinels name the same master")
+
     def restart(self, victim):
-        def names_itself():
-            with self.connect(victim) as client:
-                return client("SENTINEL", "get-master-addr-by-name", "mymaster") == [b"127.0.0.1", b"%d" % self.port_of(victim)]
         victim.start().wait_ready(PATIENCE)
-        wait_for(names_itself, "node %d names itself" % victim.number)
+        expect(self.agreed_master() is not victim, "the master moved back to node %d" % victim.number)
         wait_for(lambda: all(r["leader"] for r in self.cluster.ranges(victim)), "all ranges have leaders")
 
     def outlive_kills(self, kills, bounded):
@@ -119,10 +131,11 @@ class Clients:
         pauses = {name: [] for name in self.applications}
         while len(pauses[name := min(pauses, key=lambda name: len(pauses[name]))]) < kills:
             nodes = {name: self.node_of(name) for name in pauses}
-            for other, pause in self.take_away(nodes[name], nodes[name].kill).items():
-                if nodes[other] is nodes[name]:
+            victim = nodes[name]
+            for other, pause in self.take_away(victim, victim.kill).items():
+                if nodes[other] is victim:
                     pauses[other].append(pause)
-            self.restart(nodes[name])
+            self.restart(victim)
         for name, own in pauses.items():
             print("  %s: %d kills of its node, median pause %.2f s, longest %.2f s" % (name, len(own), statistics.median(own), max(own)), flush=True)
         if queue := self.applications.get("bullmq"):
@@ -200,11 +213,34 @@ def drain(clients):
     clients.restart(victim)
 
 
+def random_sentinel(workspace, seconds):
+    """Asks like Redisson, which takes each new answer for a failover. The master is killed, and starts again."""
+    cluster, chance, named = Cluster(workspace.path, 3, SETTINGS).start(), random.Random(1), []
+
+    def ask():
+        with Client(chance.choice([member for member in cluster.nodes if member.running()]).client) as client:
+            if address := client("SENTINEL", "get-master-addr-by-name", "mymaster"):
+                named.append(int(address[1]))
+
+    def changes_after_asking():
+        start = time.monotonic()
+        wait_for(lambda: ask() or time.monotonic() - start > seconds, "the end of the questions", seconds + PATIENCE)
+        return sum(before != after for before, after in zip(named, named[1:]))
+    expect(changes_after_asking() == 0, "a healthy cluster changed its master")
+    master = next(member for member in cluster.nodes if member.client == named[-1])
+    master.kill()
+    expect(changes_after_asking() == 1, "the master did not change exactly once")
+    master.start().wait_ready(PATIENCE)
+    expect(changes_after_asking() == 1, "the master changed again when the former one returned")
+    print("  %d answers, with one change of master" % len(named), flush=True)
+
+
 def main():
     runner = Runner(__doc__)
     install_modules()
     for check in (plain, other_languages, own_port, secure):
         runner.check("sentinel_" + check.__name__, lambda workspace: check(workspace, runner.rounds(1, 20), runner.arguments.full))
+    runner.check("sentinel_random", lambda workspace: random_sentinel(workspace, runner.rounds(3, 60)))
     runner.check_with("REDIS_PY", "sentinel_later_redis_py", lambda workspace, python: plain(
         workspace, runner.rounds(1, 20), runner.arguments.full, [LIBRARIES[0]._replace(commands=[[python, *PYTHON[1:], "redis-py"]])]))
     runner.finish()

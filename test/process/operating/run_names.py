@@ -72,7 +72,7 @@ def internal_ports(workspace, tls=False):
     def connect(port):
         return TlsClient(port, context) if tls else Client(port)
 
-    subscribers = {host: connect(first) for host, first in sides.items()}
+    subscribers = {host: connect(first + 2) for host, first in sides.items()}
     for client in subscribers.values():
         client("SUBSCRIBE", "+switch-master")
     for host, first in sides.items():
@@ -92,13 +92,13 @@ def internal_ports(workspace, tls=False):
             moved = {reply.split()[2] for reply in (client("GET", i) for i in range(50)) if isinstance(reply, str)}
             expect(moved == {"%s:%d" % (host.decode(), first + 3000 + i) for i in (1, 2)}, "MOVED names %s" % moved)
 
-    with connect(base) as client:
+    with connect(base + 2) as client:
         wait_for(lambda: [row[9] for row in client("SENTINEL", "REPLICAS", "mymaster")] == [b"slave"] * 2, "the sentinel has seen its peers well")
-    cluster.nodes[2].kill()
+    cluster.nodes[0].kill()
     for host, client in subscribers.items():
         with client:
             message = client.read()[2]
-        expect(message == b"mymaster %s %d %s %d" % (host, sides[host] + 2, host, sides[host]), "+switch-master %s" % message)
+        expect(message == b"mymaster %s %d %s %d" % (host, sides[host], host, sides[host] + 1), "+switch-master %s" % message)
 
 
 def internal_host(workspace):

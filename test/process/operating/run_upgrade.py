@@ -258,11 +258,12 @@ def machines(workspace):
         node.binary = BINARY
         node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s", "CAIRN_CLUSTER__MACHINE=m%d" % node.number])
         cluster.wait_ready()
-        wait_for(lambda: ask(node, "SENTINEL", "get-master-addr-by-name", "mymaster") == [b"127.0.0.1", b"%d" % node.client], "a new node names itself")
         if node is not cluster.nodes[-1]:
+            wait_for(lambda: ask(node, "SENTINEL", "get-master-addr-by-name", "mymaster") == [b"127.0.0.1", b"%d" % node.client], "a new node names itself")
             expect(ask(node, "ACL", "SETUSER", "finder", "+sentinel") != b"OK", "a rule names SENTINEL too early")
     wait_for(lambda: recorded() == ["m1", "m2", "m3"], "the machines of all nodes", 5)
     wait_for(lambda: ask(cluster.nodes[0], "ACL", "SETUSER", "finder", "+sentinel") == b"OK", "a rule may name SENTINEL")
+    wait_for(lambda: len({ask(node, "SENTINEL", "MASTER", "mymaster")[5] for node in cluster.nodes}) == 1, "all nodes name the same master")
 
 
 def names(workspace):

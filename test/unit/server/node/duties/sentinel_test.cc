@@ -1,5 +1,6 @@
 // What whole nodes answer to Sentinel clients, and what they publish.
 #include <catch2/catch.hpp>
+#include <set>
 
 #include "server/commands/acl/command_rules.h"
 #include "server/session/parts/sentinel_view.h"
@@ -26,6 +27,26 @@ struct Sentinels : test::NodeCluster {
     return session;
   }
 
+  void name_themselves() {
+    for (test::HarnessNode* n : nodes)
+      n->node->data_plane().router().hub().settings.sentinel_master = config::SentinelMaster::kSelf;
+  }
+  std::string successor() { return nodes[1]->node->identity().node == NodeId{2} ? "two" : "three"; }
+
+  // The masters that the running nodes name at any moment of that time.
+  std::set<std::string> masters_during(Duration time) {
+    std::set<std::string> named;
+    const auto ask_all = [&] {
+      for (const auto& [peer_address, n] : h.nodes) {
+        const SentinelView view = n.node->data_plane().router().hub().sentinel_view({});
+        if (view.master() != nullptr) named.insert(view.master()->host);
+      }
+      return false;
+    };
+    h.run_until(ask_all, time);
+    return named;
+  }
+
   void cut(size_t a, size_t b) {
     h.cut.insert({nodes[a]->options.addresses.peer, nodes[b]->options.addresses.peer});
     h.cut.insert({nodes[b]->options.addresses.peer, nodes[a]->options.addresses.peer});
@@ -42,8 +63,66 @@ struct Sentinels : test::NodeCluster {
 
 }  // namespace
 
-TEST_CASE("every node names itself as the master, and the others as replicas and sentinels", "[sentinel]") {
+TEST_CASE("all nodes name one master, which changes once when it fails and does not move back", "[sentinel]") {
+  const std::string_view fault = GENERATE("crash", "partition", "shutdown", "drain");
+  CAPTURE(fault);
+  Sentinels c;
+  Session& listener = c.listener(2);
+  CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
+  const std::string next = c.successor();
+  const NodeOptions options = c.nodes[0]->options;
+  const auto order = [&](Request::Kind kind) {
+    c.nodes[1]->node->data_plane().system_rows().request({.kind = kind, .node = NodeId{1}},
+                                                         [](std::string_view reply) { CHECK(reply.starts_with('+')); });
+  };
+
+  if (fault == "crash") c.h.stop("one:7379");
+  if (fault == "shutdown") c.nodes[0]->node->drain(kSecond, [] {});
+  if (fault == "drain") order(Request::Kind::kDrain);
+  if (fault == "partition") {
+    c.cut(0, 1);
+    c.cut(0, 2);
+  }
+  CHECK(c.masters_during(2 * kSecond) == std::set<std::string>{"one", next});
+  CHECK(c.masters_during(3 * kSecond) == std::set{next});
+
+  c.h.cut.clear();
+  if (fault == "drain") order(Request::Kind::kResume);
+  if (fault == "shutdown") c.h.stop("one:7379");
+  if (!c.h.nodes.contains("one:7379")) c.nodes[0] = &c.h.start(options);
+  CHECK(c.masters_during(20 * kSecond) == std::set{next});
+  for (size_t node = 0; node < 3; ++node) CHECK(c.master_of(node) == c.address(next));
+  CHECK(c.take(listener) == c.switched("one", next));
+}
+
+TEST_CASE("the master stays when another node or a single link fails", "[sentinel]") {
+  Sentinels c;
+  Session& listener = c.listener(1);
+  Session& failures = c.listener(1, "SUBSCRIBE", "+sdown");
+  c.cut(0, 2);
+  CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
+  CHECK(c.sentinel(2, {"MASTER", "mymaster"}).contains(c.field("flags", "master")));
+  c.h.stop("three:7379");
+  CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
+  CHECK(c.take(listener).empty());
+  CHECK(c.take(failures).contains("slave three:6379 three 6379 @ mymaster one 6379"));
+}
+
+TEST_CASE("sentinels agree on a successor even if the system range cannot record one", "[sentinel]") {
+  using State = SentinelNode::State;
+  SentinelView view{
+      .self = GENERATE(NodeId{1}, NodeId{3}),
+      .nodes = {{{1}, "", "a", 1, State::kUp}, {{2}, "", "b", 2, State::kDown}, {{3}, "", "c", 3, State::kUp}},
+      .shared_master = NodeId{2}};
+  CHECK(view.master()->id == NodeId{2});
+  view.record = SentinelView::Record::kOverdue;
+  CHECK(view.master()->id == NodeId{3});
+}
+
+TEST_CASE("with `self`, every node names itself as the master, and the others as replicas and sentinels",
+          "[sentinel]") {
   Sentinels c([](size_t, NodeOptions& options) { options.cluster_address = options.data_dir + ":9379"; });
+  c.name_themselves();
   CHECK(c.master_of(0) == c.address("one"));
   CHECK(c.master_of(2) == c.address("three"));
   const std::string master = c.sentinel(1, {"MASTER", "mymaster"});
@@ -73,8 +152,9 @@ TEST_CASE("every node names itself as the master, and the others as replicas and
   CHECK(c.sentinel(1, {"get-master-addr-by-name", "other"}) == "_\r\n");
 }
 
-TEST_CASE("a node that is cut off names no master, and the others call its clients", "[sentinel]") {
+TEST_CASE("with `self`, a node that is cut off names no master, and the others call its clients", "[sentinel]") {
   Sentinels c;
+  c.name_themselves();
   Session& beside_one = c.listener(0);
   Session& beside_three = c.listener(2);
   Session& application = c.listener(0, "PSUBSCRIBE", "*");
@@ -98,8 +178,9 @@ TEST_CASE("a node that is cut off names no master, and the others call its clien
   CHECK(c.take(beside_one).empty());
 }
 
-TEST_CASE("a node that shuts down names another one, under every name of the master", "[sentinel]") {
+TEST_CASE("with `self`, a node that shuts down names another one, under every name of the master", "[sentinel]") {
   Sentinels c;
+  c.name_themselves();
   c.nodes[1]->node->data_plane().router().hub().settings.sentinel_names = "jobs, cache jobs";
   Session& own = c.listener(0);
   Session& by_pattern = c.listener(1, "PSUBSCRIBE", "*");
@@ -107,7 +188,7 @@ TEST_CASE("a node that shuts down names another one, under every name of the mas
   c.h.run_for(kSecond / 2);
   CHECK(c.take(own).empty());  // Clients first get the time to find another node by themselves.
   c.h.run_for(kSecond);
-  const std::string next = c.nodes[1]->node->identity().node == NodeId{2} ? "two" : "three";
+  const std::string next = c.successor();
   CHECK(c.master_of(0) == c.address(next));
   CHECK(c.take(own) == c.switched("one", next));
   const std::string heard = c.take(by_pattern);
@@ -165,7 +246,7 @@ TEST_CASE("on its Sentinel port a node is a sentinel and nothing else", "[sentin
   c.cut(2, 0);
   c.cut(2, 1);
   c.h.run_for(3 * kSecond);
-  CHECK(c.take(session).contains("mymaster three 6379 one 6379"));
+  CHECK(c.take(session).contains("slave three:6379 three 6379 @ mymaster one 6379"));
   CHECK(c.take(application).empty());
   session.on_close();
   router.remove_session(session.id());
