@@ -283,6 +283,10 @@ Result<void> validate(const NodeConfig& config) {
     return invalid(origin("cluster.sentinel_names"),
                    "`cluster.sentinel_names` is too long; allowed: names, at most 1024 bytes");
   }
+  if (config.sessions.mode == ClientMode::kStandalone && config.node.redirect == RedirectMode::kAlways) {
+    return invalid(origin("client.mode"),
+                   "`client.mode` is standalone, which never redirects clients, but `cluster.redirect` is always");
+  }
   if (const std::string_view problem = node_name_problem(config.node_name);
       !config.node_name.empty() && !problem.empty()) {
     return invalid(origin("node.name"), "`node.name` is '" + visible(config.node_name.substr(0, kNodeNameBytesMax)) +

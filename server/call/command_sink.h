@@ -66,8 +66,7 @@ struct Topology {
   NodeId self;
   std::vector<TopologyNode> nodes;  // sorted by id
   uint32_t slots_assigned = 0;
-  bool ok = false;           // every range has a leader as far as this node knows
-  bool cluster_mode = true;  // false: `default` is one whole range; answer as a standalone Redis
+  bool ok = false;  // every range has a leader as far as this node knows
 };
 
 using config::RedirectMode;

@@ -28,6 +28,12 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
       state_(std::move(options)),
       data_plane_(env.data_plane, *this, state_) {
   data_plane_.router().hub().sentinel_view = [this](ListenerKind kind) { return sentinel_.view(kind); };
+  data_plane_.router().hub().cluster_clients.log_hint = [this](std::string_view library) {
+    loop_.note(LogLevel::kInfo, fmt::format("a client uses {}, which detects a cluster and then rejects commands with "
+                                            "keys of several slots. If the application was written for a single "
+                                            "Redis, set client.mode to standalone",
+                                            library));
+  };
 }
 
 void Node::tick() {

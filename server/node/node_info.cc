@@ -125,7 +125,6 @@ Topology Node::topology() const {
   Topology topology;
   topology.epoch = state_.directory.slot_map().version;
   topology.self = state_.identity.node;
-  topology.cluster_mode = !state_.directory.whole();
   topology.ok = ready(nullptr) && health_.summary().leaderless == 0;
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto owns = [id = id](const sharding::SlotOwner& slots) { return slots.owner == id; };
@@ -215,7 +214,6 @@ InfoSections Node::info_sections() const {
   const auto port = split_address(state_.options.addresses.any_client()).second;
   InfoSections sections;
   sections.push_back(fields("server", {{"redis_version", std::string(kRedisVersion)},
-                                       {"redis_mode", state_.directory.whole() ? "standalone" : "cluster"},
                                        {"arch_bits", "64"},
                                        {"multiplexing_api", "epoll"},
                                        {"run_id", node_name(state_.identity.cluster, state_.identity.node)},
@@ -298,7 +296,6 @@ InfoSections Node::info_sections() const {
                                             {"repl_backlog_histlen", "0"}}));
   sections.push_back(fields("cpu", {}));
   sections.push_back(fields("modules", {}));
-  sections.push_back(fields("cluster", {{"cluster_enabled", state_.directory.whole() ? "0" : "1"}}));
   Fields keyspace;
   for (const auto& [number, sum] : keys) {
     if (sum.rows > 0)

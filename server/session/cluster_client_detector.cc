@@ -1,6 +1,7 @@
 #include "server/session/cluster_client_detector.h"
 
 #include <algorithm>
+#include <array>
 
 #include "server/call/command_sink.h"
 #include "server/session/hub.h"
@@ -39,6 +40,30 @@ uint64_t ClusterClientDetector::map_of(std::string_view host, std::string_view l
 
 // ---- what a session makes of it ----
 
+bool sees_standalone(const ClientState& client, CommandSink& sink) {
+  return sink.whole() || (!client.cluster_port && sink.hub().settings.mode == config::ClientMode::kStandalone);
+}
+
+// Older versions of StackExchange.Redis send no CLIENT SETINFO, but their default connection name has the library's.
+void suggest_standalone_mode(const ClientState& client, CommandSink& sink) {
+  static constexpr auto kLibraries = std::to_array<std::pair<std::string_view, std::string_view>>(
+      {{"SE.Redis", "StackExchange.Redis"}, {"rueidis", "rueidis"}});
+  auto& suggest = sink.hub().cluster_clients.log_hint;
+  if (!suggest || client.cluster_port || client.sentinel_port || sees_standalone(client, sink)) return;
+  if (client.library_name == "valkey") return std::exchange(suggest, {})("valkey-go");
+  for (const auto& [mark, library] : kLibraries) {
+    if (client.library_name.starts_with(mark) || client.name.contains(mark)) return std::exchange(suggest, {})(library);
+  }
+}
+
+// Every node can deliver every channel, and most libraries silently lose a subscription that the server ends. But these
+// two tie a subscription to the slot's owner: node-redis could no longer unsubscribe, and ioredis would subscribe a
+// second time and get each message twice. Each gets the signal that makes it move to the new owner.
+MovedChannel moved_channel_handling(std::string_view library) {
+  if (library.starts_with("node-redis")) return MovedChannel::kUnsubscribe;
+  return library.starts_with("ioredis") ? MovedChannel::kDisconnect : MovedChannel::kKeep;
+}
+
 void note_map_asked(ClientState& client, CommandSink& sink) {
   client.cluster_client = client.asked_for_map = true;
   SessionHub& hub = sink.hub();
@@ -49,13 +74,13 @@ void note_map_asked(ClientState& client, CommandSink& sink) {
 }
 
 bool is_cluster_client(const ClientState& client, CommandSink& sink) {
-  if (sink.whole() || client.of_node) return false;
+  if (client.of_node || sees_standalone(client, sink)) return false;
   if (client.cluster_port || client.asked_for_map || sink.redirect_mode() == RedirectMode::kAlways) return true;
   return !client.plain_client && sink.hub().cluster_clients.knows(client.host(), client.library_name, sink.now());
 }
 
 bool takes_moved(ClientState& client, CommandSink& sink) {
-  if (client.of_node) return false;
+  if (client.of_node || sees_standalone(client, sink)) return false;
   if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
   if (!is_cluster_client(client, sink)) return false;
   // Whoever has the map of this node sends nothing to the wrong node: such a connection does not go by the map.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
@@ -14,6 +15,15 @@ namespace cairn::server {
 
 class CommandSink;
 struct ClientState;
+
+// Whether the node presents itself to this connection as a single Redis server.
+bool sees_standalone(const ClientState& client, CommandSink& sink);
+// Logs one hint per process if the client's library turns into a cluster client without being asked to.
+void suggest_standalone_mode(const ClientState& client, CommandSink& sink);
+
+// What a cluster client's subscription needs when the slot of its shard channel moves to another node.
+enum class MovedChannel : uint8_t { kKeep, kUnsubscribe, kDisconnect };
+MovedChannel moved_channel_handling(std::string_view library);
 
 // Notes that the client has asked for the slot map, which marks it as a cluster client.
 void note_map_asked(ClientState& client, CommandSink& sink);
@@ -44,6 +54,8 @@ class ClusterClientDetector {
   bool knows(std::string_view host, std::string_view library, Instant now) const;
   // Returns the version of the map that the client got last, or map() if the client is unknown.
   uint64_t map_of(std::string_view host, std::string_view library) const;
+
+  std::function<void(std::string_view library)> log_hint;  // suggest_standalone_mode() calls it at most once.
 
  private:
   struct Client {

@@ -111,7 +111,6 @@ class SessionHub {
   std::function<void(std::string_view host, std::string_view library)> cluster_client_met;  // for the other nodes
   std::function<SentinelView(ListenerKind)> sentinel_view;  // The argument is the kind of the client's connection.
   bool has_sentinel_port = false;
-  std::function<void(std::string_view library)> suggest_standalone_mode;  // It is called at most once.
 
   explicit SessionHub(std::map<std::string, std::string> parameters = {}) : fixed_(std::move(parameters)) {}
   Parameters& parameters() const { return *parameters_; }

@@ -53,8 +53,8 @@ class Listeners {
   void post(std::string_view channel, std::string text, SentinelAudience audience);
   void deliver();
 
-  // set_slots() names the slots that the slot map now gives to this node. Cluster clients are unsubscribed from the
-  // shard channels of slots that the node has lost.
+  // set_slots() names the slots that the slot map now gives to this node. Sessions that subscribe to shard channels
+  // in the slots that the node has lost are informed.
   using Slots = std::bitset<sharding::kSlots>;
   void set_slots(const Slots& own);
 

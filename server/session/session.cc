@@ -112,7 +112,12 @@ void Session::push_behind(uint64_t sequence, std::string_view bytes) {
 }
 
 void Session::channel_moved(const std::string& channel) {
-  if (sink_.redirect_mode() == RedirectMode::kNever || !(client_.cluster_client || of_cluster_client())) return;
+  const MovedChannel handling = moved_channel_handling(client_.library_name);
+  if (handling == MovedChannel::kKeep || sink_.redirect_mode() == RedirectMode::kNever || !of_cluster_client()) return;
+  if (handling == MovedChannel::kDisconnect) {
+    client_.closing = true;
+    return hub_.notify_owner(id());
+  }
   hub_.listeners.unsubscribe(id(), Topic::kShardChannel, channel);
   const auto count = [&](Topic topic) { return hub_.listeners.subscriptions().of(id(), topic).size(); };
   client_.subscribed = count(Topic::kChannel) + count(Topic::kPattern) + count(Topic::kShardChannel) > 0;

@@ -141,7 +141,7 @@ class Session {
   LoginCheck& login() { return login_; }
   const LoginCheck& login() const { return login_; }
   bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
-  // The slot of the channel has gone to another node. A cluster client subscribes there, so it is unsubscribed here.
+  // The slot of the channel has gone to another node. See moved_channel_handling().
   void channel_moved(const std::string& channel);
   Instant last_input() const { return accounts_.last_input(); }
   Instant now() const { return sink_.now(); }

@@ -131,7 +131,6 @@ class MemorySink final : public server::CommandSink {
     out.epoch = 7;
     out.self = {1};
     out.ok = true;
-    out.cluster_mode = !is_whole;
     out.slots_assigned = 16384;
     server::TopologyNode node;
     node.id = {1};

@@ -108,6 +108,7 @@ void setinfo(const ConnectionCall& call) {
                             " cannot contain spaces, newlines or special characters.");
   }
   (name ? call.client.library_name : call.client.library_version) = call.argv[3];
+  suggest_standalone_mode(call.client, call.sink);
   call.reply.ok();
 }
 

@@ -189,7 +189,7 @@ const TopologyNode* named_node(const Topology& topology, std::string_view hex, R
 
 void forget(const ConnectionCall& call) {
   const Topology topology = call.sink.topology();
-  if (!topology.cluster_mode) return call.reply.error(kNoClusterSupport);
+  if (sees_standalone(call.client, call.sink)) return call.reply.error(kNoClusterSupport);
   const TopologyNode* node = named_node(topology, call.argv[2], call.reply);
   if (node == nullptr) return;
   if (node->id == topology.self) return call.reply.error("ERR a node cannot forget itself; ask another one");
@@ -201,7 +201,7 @@ void failover(const ConnectionCall& call) {
   const auto is_option = [](std::string_view word) {
     return equals_ignoring_case(word, "FORCE") || equals_ignoring_case(word, "TAKEOVER");
   };
-  if (call.sink.whole()) return call.reply.error(kNoClusterSupport);
+  if (sees_standalone(call.client, call.sink)) return call.reply.error(kNoClusterSupport);
   if (call.argv.size() > 3 || (call.argv.size() == 3 && !is_option(call.argv[2])))
     return call.reply.error(kSyntaxError);
   call.answer_later([&sink = call.sink](ReplyDone done) { sink.lead_one_more(std::move(done)); });
@@ -211,7 +211,7 @@ void cluster(const ConnectionCall& call) {
   const std::string_view subcommand = call.subcommand_name();
   const Topology topology = call.sink.topology();
   RespWriter& reply = call.reply;
-  if (!topology.cluster_mode) return reply.error(kNoClusterSupport);
+  if (sees_standalone(call.client, call.sink)) return reply.error(kNoClusterSupport);
   if (subcommand == "SLOTS" || subcommand == "SHARDS" || subcommand == "NODES") note_map_asked(call.client, call.sink);
   const ListenerKind kind = call.client.listener_kind();
   if (subcommand == "SLOTS") return answer_slots(reached_by(topology, kind), kind.tls, reply);

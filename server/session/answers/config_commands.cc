@@ -29,6 +29,8 @@ void get(const ConnectionCall& call) {
     parameters[kLimitParameter] = std::to_string(limit.max_bytes);
     parameters[kPolicyParameter] = to_string(limit.policy);
   }
+  if (call.hub.shared != nullptr)
+    parameters["cluster-enabled"] = sees_standalone(call.client, call.sink) ? "no" : "yes";
   if (shows_all_databases(call)) parameters["databases"] = std::to_string(kDatabases);
   std::vector<std::pair<std::string_view, std::string_view>> found;
   for (const auto& [name, value] : parameters) {

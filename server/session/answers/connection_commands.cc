@@ -87,7 +87,7 @@ void hello(const ConnectionCall& call) {
   map.bulk("id");
   map.integer(static_cast<int64_t>(call.client.id));
   map.bulk("mode");
-  map.bulk(call.client.sentinel_port ? "sentinel" : call.sink.whole() ? "standalone" : "cluster");
+  map.bulk(call.client.sentinel_port ? "sentinel" : sees_standalone(call.client, call.sink) ? "standalone" : "cluster");
   map.bulk("role");
   map.bulk("master");
   map.bulk("modules");
@@ -147,13 +147,13 @@ void swapdb(const ConnectionCall& call) {
 }
 
 void asking(const ConnectionCall& call) {
-  call.client.cluster_client = true;
+  call.client.cluster_client = !sees_standalone(call.client, call.sink);
   call.reply.ok();
 }
 
 void readonly(const ConnectionCall& call) {
-  call.client.cluster_client = call.client.read_only = true;
-  call.reply.ok();
+  call.client.read_only = true;
+  asking(call);
 }
 
 void readwrite(const ConnectionCall& call) {
@@ -232,6 +232,7 @@ bool set_client_name(const ConnectionCall& call, std::string_view name) {
     return false;
   }
   call.client.name = name;
+  suggest_standalone_mode(call.client, call.sink);
   return true;
 }
 

@@ -45,8 +45,8 @@ InfoSections with_size_limit(InfoSections sections, const ConnectionCall& call) 
 
 void info(const ConnectionCall& call) {
   if (call.client.sentinel_port) return answer_sentinel_info(call);
-  std::string text =
-      info_text(with_size_limit(call.sink.info_sections(), call), call.argv.subspan(1), call.sink.whole(), call.stats);
+  std::string text = info_text(with_size_limit(call.sink.info_sections(), call), call.argv.subspan(1),
+                               sees_standalone(call.client, call.sink), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
   if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));

@@ -51,16 +51,20 @@ void unsubscribe(const ConnectionCall& call) {
   call.answer_when_heard(std::move(text), false);
 }
 
-// A cluster client adds up what all nodes say.
-NodeId node_asked_about(const ConnectionCall& call) {
-  return call.session.of_cluster_client() ? call.hub.peers->self() : NodeId{};
+// A cluster client adds up what all nodes say, or asks the owner of a shard channel's slot. Subscribers stay on their
+// node when the slot moves, so the owner counts them all.
+uint64_t subscribers_of(const ConnectionCall& call, Topic topic, std::string_view name) {
+  const auto count_on = [&](NodeId node) { return call.hub.peers->audience().count(topic, name, node); };
+  if (!call.session.of_cluster_client()) return count_on({});
+  if (topic != Topic::kShardChannel) return count_on(call.hub.peers->self());
+  return call.sink.advertised_here({{}, sharding::key_slot(name)}, call.client.listener_kind(), nullptr) ? count_on({})
+                                                                                                         : 0;
 }
 
 std::vector<std::string_view> names_with_listeners(const ConnectionCall& call, Topic topic) {
-  const NodeId node = node_asked_about(call);
   std::vector<std::string_view> names;
   for (const auto& [name, counts] : call.hub.peers->audience().names(topic)) {
-    if ((node.value == 0 || counts.contains(node)) && (call.argv.size() < 3 || glob_matches(call.argv[2], name)))
+    if ((call.argv.size() < 3 || glob_matches(call.argv[2], name)) && subscribers_of(call, topic, name) != 0)
       names.push_back(name);
   }
   return names;
@@ -79,7 +83,7 @@ void numsub(const ConnectionCall& call) {
   call.reply.array(2 * (call.argv.size() - 2));
   for (const std::string_view name : call.argv.subspan(2)) {
     call.reply.bulk(name);
-    call.reply.integer(static_cast<int64_t>(call.hub.peers->audience().count(kTopic, name, node_asked_about(call))));
+    call.reply.integer(static_cast<int64_t>(subscribers_of(call, kTopic, name)));
   }
 }
 

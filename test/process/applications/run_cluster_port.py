@@ -3,10 +3,13 @@
 so does redis-cli beside them. A node starts whatever has become of that port, and addresses behind NAT stay as they are."""
 import json
 import os
+import re
 import socket
+import subprocess
 
-from harness.client_programs import cli, run
+from harness.client_programs import cli, line_of, node_modules, run
 from harness.cluster import Cluster, Demo, Node, expect, free_base, wait_for
+from harness.operations import id_of, order
 from harness.resp import Client
 from harness.runner import Runner
 
@@ -35,6 +38,31 @@ def libraries(workspace):
             counts = [int(cli(port, "dbsize")), len(cli(port, "keys", "*").split()), len(cli(port, "--scan").split())]
             expect(counts == [KEYS] * 3, "redis-cli beside %s counts %s" % (program, counts))
     expect("%d keys in 3 masters" % KEYS in run("redis-cli", "--cluster", "info", "127.0.0.1:%d" % demo.port)[1], "--cluster info")
+
+
+def shard_libraries(workspace, library):
+    """A subscriber gets each message once after its slot has moved, and can still unsubscribe."""
+    cluster = Cluster(workspace.path, 3).start()
+    seed = cluster.nodes[0].client
+
+    def owner():
+        with Client(seed) as client:
+            slot = client("CLUSTER", "KEYSLOT", "news")
+            port = next(row[2][1] for row in client("CLUSTER", "SLOTS") if row[0] <= slot <= row[1])
+        return next(node for node in cluster.nodes if node.client + OFFSET == port)
+
+    def subscribed_ports():
+        return re.findall(r"laddr=\S+:(\d+) .* ssub=1", cli(seed, "client", "list"))
+    with subprocess.Popen(["node", os.path.join(CLIENTS, "node_shard_channel.js"), library, str(seed)], text=True, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, env={**os.environ, "NODE_PATH": node_modules()}) as subscriber:
+        line_of(subscriber, "ready")
+        old = owner()
+        order(cluster, "/v1/nodes/%d/drain" % id_of(old))
+        wait_for(lambda: owner() is not old and subscribed_ports() == [str(owner().client + OFFSET)], "one subscription, on the new owner")
+        wait_for(lambda: cli(seed, "spublish", "news", "first") != "0", "the publisher knows of the subscription")
+        cli(seed, "spublish", "news", "last")
+        expect(line_of(subscriber, "heard") == "first,last", "each message arrives once")
+        wait_for(lambda: not subscribed_ports(), "the end of the subscription")
 
 
 def taken_ports(workspace):
@@ -91,6 +119,8 @@ def settings(workspace):
 def main():
     runner = Runner(__doc__)
     runner.check("libraries", libraries)
+    for library in ("ioredis", "redis"):
+        runner.check("shard-libraries-" + library, lambda workspace: shard_libraries(workspace, library))
     runner.check("taken-ports", taken_ports)
     runner.check("settings", settings)
     runner.finish()

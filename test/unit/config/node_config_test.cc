@@ -338,6 +338,12 @@ TEST_CASE("the cluster port is an address of its own, and protected like the oth
   CHECK(error_of(key + "auto\nclient.cluster_advertise: h:1\n").ends_with("name the HOST:PORT that it leads to"));
 }
 
+TEST_CASE("standalone mode cannot be combined with redirecting every client") {
+  const std::string standalone = "data_dir: d\nclient.mode: standalone\n";
+  CHECK(error_of(standalone) == "no error");
+  CHECK(error_of(standalone + "cluster.redirect: always\n").starts_with("cairn.yaml:2: `client.mode` is standalone"));
+}
+
 TEST_CASE("the names of a machine and of a Sentinel master have limits") {
   const std::string machine = "data_dir: d\ncluster.machine: " + std::string(255, 'm');
   CHECK(error_of(machine + "\n") == "no error");

@@ -233,7 +233,7 @@ TEST_CASE("a refused CLUSTER SLOTS makes no cluster client") {
   }
 }
 
-TEST_CASE("a cluster client's shard subscriptions end when their slot moves, and those of a plain client stay") {
+TEST_CASE("shard subscriptions survive the move of their slot, unless the library follows the slot by itself") {
   constexpr size_t kChannels = 2500;  // more than one turn ends
   NodeCluster c(offer_cluster_port);
   HarnessNode& old = c.leader_of("news");
@@ -241,6 +241,11 @@ TEST_CASE("a cluster client's shard subscriptions end when their slot moves, and
   Session &follows = at_cluster_port(c, old), &plain = c.client(old);
   CHECK(c.ask(at_cluster_port(c, next), {"SSUBSCRIBE", "news"}).starts_with("-MOVED "));
   std::vector<std::string> words{"SSUBSCRIBE", "news"};
+  Session &stays = at_cluster_port(c, old), &reconnects = at_cluster_port(c, old);
+  c.ask(follows, {"CLIENT", "SETINFO", "LIB-NAME", "node-redis"});
+  c.ask(reconnects, {"CLIENT", "SETINFO", "LIB-NAME", "ioredis"});
+  c.ask(reconnects, {"SSUBSCRIBE", "{news}1"});
+  c.ask(stays, words);
   c.ask(plain, words);
   while (words.size() <= kChannels) words.push_back("{news}" + std::to_string(words.size()));
   c.ask(follows, words);
@@ -252,8 +257,55 @@ TEST_CASE("a cluster client's shard subscriptions end when their slot moves, and
   std::string heard;
   REQUIRE(c.h.run_until([&] { return (heard += c.take(follows)).ends_with(":0\r\n"); }));
   CHECK(heard.starts_with("*3\r\n" + bulk("sunsubscribe") + bulk("news") + ":2499\r\n"));
-  CHECK(c.ask(c.client(next), {"SPUBLISH", "news", "m"}) == ":1\r\n");
+  CHECK(c.ask(c.client(next), {"SPUBLISH", "news", "m"}) == ":2\r\n");
   c.h.run_for(10 * kMillisecond);
   CHECK(c.take(plain) == request({"smessage", "news", "m"}));
   CHECK(c.ask(follows, {"ECHO", "free"}) == bulk("free"));
+  CHECK(c.take(stays) == request({"smessage", "news", "m"}));
+  CHECK((reconnects.wants_close() && !stays.wants_close()));
+  CHECK(c.ask(at_cluster_port(c, next), {"PUBSUB", "SHARDNUMSUB", "news"}).ends_with(":2\r\n"));
+  CHECK(c.ask(at_cluster_port(c, old), {"PUBSUB", "SHARDCHANNELS"}) == "*0\r\n");
+  CHECK(c.ask(stays, {"SUNSUBSCRIBE", "news"}).ends_with(":0\r\n"));
+}
+
+TEST_CASE("in standalone mode only the cluster port shows a cluster") {
+  NodeCluster c(offer_cluster_port);
+  fill(c);
+  HarnessNode& node = *c.nodes[0];
+  node.node->data_plane().router().hub().settings.mode = config::ClientMode::kStandalone;
+  Session &plain = c.client(node), &cluster = at_cluster_port(c, node);
+  CHECK(c.ask(plain, {"HELLO"}).contains(bulk("mode") + bulk("standalone")));
+  CHECK(c.ask(plain, {"INFO", "server"}).contains("redis_mode:standalone"));
+  CHECK(c.ask(plain, {"INFO", "cluster"}).contains("cluster_enabled:0"));
+  CHECK(c.ask(plain, {"CONFIG", "GET", "cluster-enabled"}) == request({"cluster-enabled", "no"}));
+  for (const char* subcommand : {"NODES", "SLOTS", "SHARDS", "INFO", "FAILOVER"})
+    CHECK(c.ask(plain, {"CLUSTER", subcommand}) == "-ERR This instance has cluster support disabled\r\n");
+  CHECK(c.ask(plain, {"READONLY"}) == "+OK\r\n");
+  for (int i = 0; i < kKeys; ++i) CHECK(c.ask(plain, {"SET", "key:" + std::to_string(i), "w"}) == "+OK\r\n");
+  CHECK(number(c.ask(plain, {"DBSIZE"})) == kKeys);
+
+  CHECK(c.ask(cluster, {"HELLO"}).contains(bulk("mode") + bulk("cluster")));
+  CHECK(c.ask(cluster, {"INFO", "cluster"}).contains("cluster_enabled:1"));
+  CHECK(c.ask(cluster, {"CLUSTER", "SLOTS"}).contains(":9380\r\n"));
+  CHECK(number(c.ask(cluster, {"DBSIZE"})) < kKeys);
+}
+
+TEST_CASE("a library that detects clusters causes one hint, if standalone mode would change what it sees") {
+  using Words = std::vector<std::string>;
+  const Words greeting =
+      GENERATE(Words{"CLIENT", "SETINFO", "LIB-NAME", "rueidis"}, Words{"HELLO", "3", "SETNAME", "web(SE.Redis-v2.6)"});
+  NodeCluster c(offer_cluster_port);
+  HarnessNode& node = *c.nodes[0];
+  SessionHub& hub = node.node->data_plane().router().hub();
+  int hints = 0;
+  hub.cluster_clients.log_hint = [&hints](std::string_view) { ++hints; };
+  c.ask(c.client(node), {"CLIENT", "SETINFO", "LIB-NAME", "redis-py"});
+  c.ask(at_cluster_port(c, node), greeting);
+  hub.settings.mode = config::ClientMode::kStandalone;
+  c.ask(c.client(node), greeting);
+  CHECK(hints == 0);
+  hub.settings.mode = config::ClientMode::kAuto;
+  c.ask(c.client(node), greeting);
+  c.ask(c.client(node), greeting);
+  CHECK(hints == 1);
 }
