@@ -41,8 +41,13 @@ CI_PACKAGES=(
   python3-botocore  # the judge of signatures for S3
 )
 # shellcheck disable=SC2034
-# What `scripts/test deep` adds: the compiler with libFuzzer, and the engines that cairn-bench compares ours with, and file systems.
-DEEP_PACKAGES=(clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev btrfs-progs e2fsprogs)
+# What `scripts/test deep` adds: the compiler with libFuzzer, the engines that cairn-bench compares ours with, file systems,
+# and Go with its Redis clients.
+DEEP_PACKAGES=(
+  clang-19 libclang-rt-19-dev librocksdb-dev libleveldb-dev btrfs-progs e2fsprogs
+  golang-go golang-gopkg-redis.v2-dev golang-gopkg-redis.v5-dev golang-github-garyburd-redigo-dev
+  golang-github-gomodule-redigo-dev golang-github-mna-redisc-dev golang-github-fzambia-sentinel-dev
+)
 # shellcheck disable=SC2034
 # What scripts/bench compares with, and counts instructions with.
 BENCH_PACKAGES=(python3 python3-numpy git redis-server redis-tools etcd-server etcd-client librocksdb-dev libleveldb-dev rocksdb-tools fio valgrind)
