@@ -34,7 +34,7 @@ void add_descriptions(RouteTable& table, const std::shared_ptr<Descriptions>& te
   table.push_back({.method = "GET",
                    .path = "/v1",
                    .id = "getIndex",
-                   .summary = "What there is below /v1",
+                   .summary = "The resources under /v1",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},

@@ -55,7 +55,7 @@ void AdminSessions::add_routes(RouteTable& table) {
   table.push_back({.method = "POST",
                    .path = "/v1/session",
                    .id = "beginSession",
-                   .summary = "Makes a bearer token that stands for this login, on this node until it restarts",
+                   .summary = "Creates a bearer token for this login, valid on this node until it restarts",
                    .access = Access::kViewer,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},

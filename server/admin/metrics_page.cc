@@ -170,7 +170,7 @@ void add_sessions(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_resp_forward_expired_total", "Commands that found no leader in time.", forwarding.expired);
   page.counter("cairn_resp_inquiries_total", "Commands whose reply was lost with a leader, and was asked for.",
                forwarding.doubted);
-  page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome nobody could tell.",
+  page.counter("cairn_resp_forward_lost_total", "Writes whose reply was lost, and whose outcome is unknown.",
                forwarding.lost);
   const IndeterminateMetrics& unknown = facts.own.indeterminate;
   for (const auto& [cause, count] :

@@ -282,7 +282,7 @@ CliTable all_commands() {
       {.name = "restore",
        .summary = "make a copied data directory part of a cluster of its own",
        .arguments = {{"--data-dir", "DIR", "the copy of a node's data_dir; no node may run on it", true},
-                     {"--name", "NAME", "of the copy, the same for the directories of all its nodes", true}},
+                     {"--name", "NAME", "name of the new cluster; use the same for all its directories", true}},
        .run = [](const CliInput& input) { return run_restore(input.text("--data-dir"), input.text("--name")); }});
   add_transfer_commands(table);
   add_export_command(table);

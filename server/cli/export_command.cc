@@ -147,8 +147,8 @@ void add_export_command(CliTable& table) {
        {"redis-7.0", "redis-7.4", "redis-8.0", "redis-8", "valkey-9", "valkey-9-json"}},
       {"--lossy", "", "leave out what the file cannot have, and name it"}};
   add_client_access_arguments(arguments);
-  table.push_back({"export", "write one moment of a running cluster into an RDB file", std::move(arguments), false,
-                   [](const CliInput& input) -> int {
+  table.push_back({"export", "write a consistent snapshot of a running cluster to an RDB file", std::move(arguments),
+                   false, [](const CliInput& input) -> int {
                      const Result<void> done = export_file(input);
                      return done ? kExitClean : exit_code_of(done.error());
                    }});

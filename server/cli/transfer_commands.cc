@@ -272,7 +272,7 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0)
     return misuse(
-        "an append-only file has commands, and only a server knows what they leave. Start Redis on a copy "
+        "an append-only file has commands, and only a server can compute their result. Start Redis on a copy "
         "of it, and compare with --from");
   if (job.plan.databases.empty()) job.plan.databases[0] = 0;
   uint64_t differences = 0;

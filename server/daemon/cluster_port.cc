@@ -75,7 +75,7 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
     return address;
   };
   const auto none = [&](LogLevel level, const std::string& why) {
-    log(level, "this node has no cluster port, so it guesses who is a cluster client: " + why +
+    log(level, "this node has no cluster port, so it has to guess which clients are cluster clients: " + why +
                    ". Set client.cluster_listen to an address that clients reach");
     return std::string();
   };
@@ -83,7 +83,8 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
     const Result<void> listens = listen(listen_);
     return listens ? opened(advertise_) : none(LogLevel::kError, listens.error().message);
   }
-  if (!directory.cluster()->cluster_ports) return none(LogLevel::kInfo, "its cluster was founded without them");
+  if (!directory.cluster()->cluster_ports)
+    return none(LogLevel::kInfo, "its cluster was created without cluster ports");
   if (mode_ == Mode::kBehindNat)
     return none(LogLevel::kWarn, "it cannot tell whether " + advertise_ + " leads to its other ports too");
 

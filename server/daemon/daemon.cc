@@ -421,7 +421,7 @@ class Daemon {
   Result<void> load(std::vector<LoadedClient>& clients) {
     signals_.early_stop.async_wait([this](const boost::system::error_code& error, int) {
       if (error || !loading_) return;  // signals_.stop gets it too
-      log_line(LogLevel::kInfo, "stopped while the data were loaded");
+      log_line(LogLevel::kInfo, "stopped while loading data");
       flush_log();
       ::_exit(ending_.exit_code);  // as after a crash: nothing that was acknowledged is lost
     });
@@ -655,7 +655,7 @@ class Daemon {
                fmt::format("configuration: {} was '{}', is '{}'", change.key, change.before, change.after));
     }
     for (const std::string& key : done->waiting) {
-      log_line(LogLevel::kWarn, fmt::format("configuration: {} is another one in the file; it needs a restart", key));
+      log_line(LogLevel::kWarn, fmt::format("configuration: {} has changed in the file; it needs a restart", key));
     }
     for (const std::string& key : done->unheeded) log_unheeded(key);
     for (const std::string& key : done->kept)

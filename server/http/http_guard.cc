@@ -63,7 +63,7 @@ std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open)
   if (host != nullptr && !known_host(host_of(*host))) {
     metrics_.wrong_host.add();
     return Problem{.status = 421,
-                   .detail = "this node is not called that",
+                   .detail = "the Host header does not name this node",
                    .hint = "Use an address, localhost, the host of admin.advertise, or add the name to admin.hosts."};
   }
   const std::string* origin = request.header("origin");
@@ -73,7 +73,7 @@ std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open)
       origin == nullptr || (host != nullptr && (*origin == "http://" + *host || *origin == "https://" + *host));
   if (!same_origin || (site != nullptr && !reads && *site != "same-origin" && *site != "none")) {
     metrics_.wrong_origin.add();
-    return Problem{.status = 403, .detail = "requests of other sites' pages are refused"};
+    return Problem{.status = 403, .detail = "cross-origin requests are refused"};
   }
   if (open || !has_token() || carries_token(request)) return std::nullopt;
   metrics_.wrong_token.add();

@@ -36,10 +36,10 @@ Job job_of_snapshot(const SnapshotTransfer& transfer) {
 std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Directory& directory, bool dry_run) {
   const auto goes_on = [&](const SnapshotTransfer& one) { return one.id == job.serial && !one.ends; };
   if (std::ranges::none_of(snapshots.transfers(), goes_on) || !(dry_run || snapshots.cancel(job.serial)))
-    return reply_of(Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot has come whole"});
+    return reply_of(Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot transfer is complete"});
   const sharding::RangeDescriptor* row = directory.find_range(job.range);
   const bool moves = row != nullptr && !row->joining.empty();
-  return fmt::format("+the snapshot of range {} ends, and another one follows while the copy needs one{}\r\n",
+  return fmt::format("+the snapshot of range {} ends, and another one follows if the replica still needs one{}\r\n",
                      job.range.value,
                      moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
 }

@@ -121,7 +121,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
   if (state.applied > last) {
     if (!recovery.suspect) {
       loop_.note(LogLevel::kError, id,
-                 fmt::format("the log ends at {}, before what the tablet has, {}", last.value, state.applied.value));
+                 fmt::format("the log ends at {}, before the tablet's index {}", last.value, state.applied.value));
     }
     begin_suspect(id, *tablet, state);
   }

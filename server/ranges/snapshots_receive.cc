@@ -354,7 +354,7 @@ void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
   incoming_.erase(found);
   if (!failure.empty()) {
     loop_.note(LogLevel::kError, incoming.begin.range,
-               fmt::format("the snapshot from node {} is not taken over: {}", incoming.from.value, failure));
+               fmt::format("the snapshot from node {} could not be installed: {}", incoming.from.value, failure));
   }
   reply(incoming, failure.empty() ? SnapshotReplyFrame::Status::kInstalled : SnapshotReplyFrame::Status::kFailed);
   storage_.store().remove_snapshot(incoming.dir);  // leftovers go at start

@@ -371,8 +371,9 @@ void RangeRouter::tick() {
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
   for (Replica* replica : ranges_.attended()) {
     if (!replica->stalled(limit)) continue;
-    loop_.note(LogLevel::kWarn, replica->range(),
-               fmt::format("nothing was committed for {} ms: its commands are given up", limit / kMillisecond));
+    loop_.note(
+        LogLevel::kWarn, replica->range(),
+        fmt::format("nothing was committed for {} ms: its pending commands have timed out", limit / kMillisecond));
     redispatch_by_ = loop_.now();
     replica->give_up_pending();
     redispatch_by_ = kNever;

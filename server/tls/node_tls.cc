@@ -126,7 +126,7 @@ void NodeTls::look_at(TlsUse use, const Log& log) {
   (made ? metrics_.reloads : metrics_.failed_reloads).add();
   if (!made)
     return log(LogLevel::kWarn, fmt::format("TLS ({}): the old certificates stay in use: {}", name_of(use), fault));
-  log(LogLevel::kInfo, fmt::format("TLS ({}): new certificates are in use; this node's ends on {}", name_of(use),
+  log(LogLevel::kInfo, fmt::format("TLS ({}): new certificates are in use; this node's expires on {}", name_of(use),
                                    utc_text((*made)->certificate_ends().value_or(0))));
 }
 

@@ -214,17 +214,17 @@ class Reader {
     // Passed over because the first batch was too large for them. The newest header may name one of them as the oldest.
     stream_.segments.insert(stream_.segments.end(), empty_.begin(), empty_.end());
     empty_.clear();
-    if (!scan.header) note(path(sequence) + ": damaged file header");
+    if (!scan.header) note(path(sequence) + ": corrupt file header");
     if (expected_ == 0 && scan.batches.front().offset != kLogAlign) {
       damage(path(sequence) + ": the batches before offset " + std::to_string(scan.batches.front().offset) +
-             " are damaged");
+             " are corrupt");
     }
     for (const auto& batch : scan.batches) {
       const uint64_t number = batch.header.sequence;
       if (expected_ != 0 && number < expected_ && !CAIRN_PLANTED("recycled-ghost")) continue;
       if (expected_ != 0 && number > expected_) {
         damage(path(sequence) + ": batches " + std::to_string(expected_) + " to " + std::to_string(number - 1) +
-               " before offset " + std::to_string(batch.offset) + " are damaged though they were synced");
+               " before offset " + std::to_string(batch.offset) + " are corrupt although they were synced");
       }
       expected_ = number + 1;
       replay_batch(std::string_view(bytes).substr(batch.offset, batch.header.length), batch.header, sequence);

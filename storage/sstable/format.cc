@@ -113,7 +113,7 @@ Result<StoredBlock> check_block(std::string_view stored, uint64_t seed, uint64_t
   const auto bad = [&](const char* why) {
     return corrupt(path, "block at offset " + std::to_string(offset) + std::string(why));
   };
-  if (stored.size() < kTrailerBytes) return bad(" is cut off");
+  if (stored.size() < kTrailerBytes) return bad(" is truncated");
   const char* trailer = stored.data() + stored.size() - kTrailerBytes;
   if (get_fixed<uint64_t>(trailer + 8) != hash64(stored.substr(0, stored.size() - 8), block_seed(seed, offset)))
     return bad(": checksum differs");

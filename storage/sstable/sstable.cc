@@ -110,7 +110,7 @@ Result<void> Sstable::load(FilterAtOpen filter) {
 }
 
 Error Sstable::cut_off(const BlockHandle& handle) const {
-  return corrupt(path_, "block at offset " + std::to_string(handle.offset) + " is cut off");
+  return corrupt(path_, "block at offset " + std::to_string(handle.offset) + " is truncated");
 }
 
 Result<std::string> Sstable::read_meta(const BlockHandle& handle) const {

@@ -10,7 +10,7 @@ Result<void> Tablet::apply_part(const AppliedPosition& position, std::string_vie
 }
 
 Result<void> Tablet::apply_state(const AppliedPosition& /*position*/, std::string /*state*/) {
-  return Error{ErrorCode::kUnsupported, "this tablet keeps no state beside its rows"};
+  return Error{ErrorCode::kUnsupported, "this tablet keeps no state other than its rows"};
 }
 
 const std::string& Tablet::state() const {

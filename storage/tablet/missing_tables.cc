@@ -45,7 +45,7 @@ class TableRewrite {
   Result<bool> copy_on() {
     std::string bytes(std::min(kSliceBytes, table_->file_bytes() - copied_), '\0');
     CAIRN_TRY(const size_t got, original_->read_at(copied_, bytes));
-    if (got != bytes.size()) return corrupt(table_->path(), "is cut off");
+    if (got != bytes.size()) return corrupt(table_->path(), "is truncated");
     CAIRN_TRY_VOID(copy_->write_at(copied_, bytes));
     copied_ += got;
     if (copied_ < table_->file_bytes()) return true;

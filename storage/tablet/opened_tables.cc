@@ -55,7 +55,7 @@ Result<std::vector<OpenedTables>> open_without_filters(const StoreShared& shared
   for (size_t number = 0; const auto& [life, tablet] : state.tablets) {
     for (const auto& [id, info] : tablet.tables) {
       if (is_block_run(info.run) && families.is_block == nullptr)
-        return Error{ErrorCode::kUnsupported, "a tablet has runs of block rows, and nobody tells the families apart"};
+        return Error{ErrorCode::kUnsupported, "a tablet has runs of block rows, but no row family classifier is set"};
       openings.push_back({number, &info});
     }
     ++number;

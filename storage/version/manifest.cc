@@ -75,7 +75,7 @@ Result<size_t> read_records(std::string_view bytes, const std::string& path,
     const auto found = get_fixed<uint64_t>(bytes.data() + later + 8);
     if (found < number || found > number + bytes.size() / kRecordHeader) continue;
     if (record_at(bytes, later, found)) {
-      return corrupt(path, "record " + std::to_string(number) + " at offset " + std::to_string(at) + " is damaged");
+      return corrupt(path, "record " + std::to_string(number) + " at offset " + std::to_string(at) + " is corrupt");
     }
   }
   return bytes.size() - at;

@@ -23,7 +23,7 @@ const TABLES = [
   },
   {
     of: "protocols", title: "A site is cut off", names: KEYSPACE,
-    note: "The first write is one in another site. “While cut off” counts the writes that the site itself still took.",
+    note: "The first write is measured in another site. “While cut off” counts the writes that the site itself still took.",
     figures: [
       ["cut_first_write_ms", "First write ms", 0], ["cut_writes", "Writes", 0], ["cut_off_writes", "While cut off", 0],
       ["cut_lost", "Lost", 0], ["cut_reads", "Reads", 0], ["cut_stale", "Stale", 0],

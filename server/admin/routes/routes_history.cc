@@ -69,7 +69,7 @@ Route history_route(const AdminSources& sources, std::shared_ptr<const MemberSta
   return {.method = "GET",
           .path = "/v1/cluster/history",
           .id = "getClusterHistory",
-          .summary = "The load of all nodes over time, as this node has heard of it since its start",
+          .summary = "The load of all nodes over time, as recorded by this node since it started",
           .access = Access::kViewer,
           .runs_on = RunsOn::kRangeLoop,
           .parameters = {{.name = "span",

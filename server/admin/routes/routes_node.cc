@@ -135,7 +135,7 @@ void add_node_routes(RouteTable& table, const AdminSources& s) {
   table.push_back({.method = "PUT",
                    .path = "/v1/node/log-level",
                    .id = "putLogLevel",
-                   .summary = "Changes it until the node ends, or for `for_s` seconds",
+                   .summary = "Changes the log level until the node stops, or for `for_s` seconds",
                    .access = Access::kAdmin,
                    .runs_on = RunsOn::kAdminThread,
                    .parameters = {},

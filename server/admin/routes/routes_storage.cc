@@ -345,7 +345,7 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
                    .runs_on = RunsOn::kRangeLoop,
                    .parameters = storage_work_parameters(),
                    .body = {},
-                   .answers = {{200, kJson, "StorageFlush", "What was applied when this was asked lies in SSTables"},
+                   .answers = {{200, kJson, "StorageFlush", "All writes applied before the request are in SSTables"},
                                {202, kJson, "StorageFlush", "Not finished yet; it continues as a job"},
                                {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
                    .run = storage_work_handler<Flush>(s)});

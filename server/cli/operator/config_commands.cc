@@ -105,7 +105,7 @@ Result<void> set_live_keys(const OperatorCall& call) {
   };
   CAIRN_TRY_VOID(call.on_nodes(change, changes_view, "all"));
   call.tell(dry_run ? "dry run: nothing was changed"
-                    : "this holds until a node starts or reloads; its file is as before");
+                    : "this lasts until a node restarts or reloads; its file is unchanged");
   return {};
 }
 

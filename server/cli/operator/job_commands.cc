@@ -45,7 +45,7 @@ Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, co
   }
   if (!merges()) return {};
   const Result<json> range = node.get("/v1/ranges/" + first.at("range").dump());
-  if (range) return Error{ErrorCode::kUnavailable, "the merge was taken back. `cairnd range decisions` says why"};
+  if (range) return Error{ErrorCode::kUnavailable, "the merge was cancelled. `cairnd range decisions` says why"};
   return range.error().code == ErrorCode::kNotFound ? Result<void>() : range.error();
 }
 
@@ -84,7 +84,7 @@ Result<void> take_job_back(const OperatorCall& call) {
 
 void add_job_commands(CliTable& table) {
   const CliArgument job{"job", "JOB", "its id", true};
-  const CliArgument node{"--node", "NODE", "of a snapshot: the node that lists it"};
+  const CliArgument node{"--node", "NODE", "for a snapshot job, the node that lists it"};
   table.insert(table.end(),
                {{.name = "job", .summary = "list, wait for and cancel jobs"},
                 operator_command("job list", "list the jobs of the cluster, and the snapshots of a node",

@@ -171,7 +171,7 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
   json body = keyspace_body(call.input, false);
   if (call.input.has("--feed") && call.input.text("--feed") == "off") {
     if (body.at("feed").size() > 1)
-      return Error{ErrorCode::kInvalidArgument, "--feed off goes with no other choice of the feed"};
+      return Error{ErrorCode::kInvalidArgument, "--feed off cannot be combined with other feed options"};
     body["feed"] = nullptr;
   }
   if (body.empty())
@@ -255,7 +255,7 @@ Result<void> delete_a_keyspace(const OperatorCall& call) {
   };
   if (wait_for_work(call, "the deletion", look, kLimitSeconds)) return {};
   return Error{ErrorCode::kUnavailable,
-               "the backup is complete, but the keyspace is not seen to go; repeat the command"};
+               "the backup is complete, but the keyspace has not been deleted yet; repeat the command"};
 }
 
 }  // namespace

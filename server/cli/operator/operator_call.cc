@@ -108,7 +108,7 @@ Result<void> OperatorCall::confirm(std::string_view what) const {
   if (input.has("--yes")) return {};
   if (::isatty(STDIN_FILENO) == 0) {
     return Error{ErrorCode::kInvalidArgument,
-                 fmt::format("nothing was changed: there is no terminal to ask at. With --yes: {}", what)};
+                 fmt::format("nothing was changed: there is no terminal for confirmation. With --yes: {}", what)};
   }
   fmt::print(stderr, "{}.\nGo on? [y/N] ", terminal_text(what));
   std::array<char, 16> line{};

@@ -83,7 +83,7 @@ Result<void> order_of_range(const OperatorCall& call, const std::string& path,
   const Result<json> range = call.client.get(range_path(call));
   if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
   if (!is_done(range.value_or(json())))
-    return Error{ErrorCode::kUnavailable, "the order was taken back. `cairnd range decisions` says why"};
+    return Error{ErrorCode::kUnavailable, "the operation was cancelled. `cairnd range decisions` says why"};
   call.tell("done");
   return {};
 }

@@ -90,7 +90,7 @@ std::string waterfall_view(const json& trace) {
   }
   std::string text = aligned_text(std::move(rows));
   for (const json& node : trace.at("silent_nodes"))
-    text += fmt::format("node {} has not told all its steps\n", node.get<uint64_t>());
+    text += fmt::format("node {} has not reported all its steps\n", node.get<uint64_t>());
   if (const uint64_t dropped = trace.at("dropped_steps"); dropped != 0)
     text += fmt::format("{} beyond the limit\n", count_text(dropped, "further step"));
   return text + "reply: " + terminal_text(traced_reply_text(trace.at("reply"))) + "\n";

@@ -59,10 +59,10 @@ Result<void> show_transactions(const OperatorCall& call) {
 }  // namespace
 
 void add_transaction_commands(CliTable& table) {
-  table.push_back(
-      operator_command("transactions", "show the transactions across ranges, their waits and the hottest locks",
-                       {{"--node", "NODE|all", "go to that node, or to each, for its own; default: the whole cluster"}},
-                       show_transactions));
+  table.push_back(operator_command(
+      "transactions", "show the transactions across ranges, their waits and the hottest locks",
+      {{"--node", "NODE|all", "show only this node, or each node separately; default: the whole cluster"}},
+      show_transactions));
 }
 
 }  // namespace cairn::server

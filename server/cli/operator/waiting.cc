@@ -182,7 +182,7 @@ Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& 
       if (!seen && watcher.address != call.client.address && steady_clock::now() < began + kLinePause)
         return std::optional(WorkLeft{0, 0, "ranges"});
       return Error{ErrorCode::kNotFound,
-                   fmt::format("node {} does not leave: nobody has asked for it, or it was cancelled", node)};
+                   fmt::format("node {} is not leaving: no decommission was requested, or it was cancelled", node)};
     }
     if (!job) return job.error();
     seen = true;

@@ -290,7 +290,7 @@ class Summary {
            : view_.nodes.empty() ? "this node does not know the ranges yet: commands fail"
                                  : fmt::format("{} no leader{}: commands on their keys fail",
                                                of_ranges(out_.leaderless), lacks_quorum_ ? " or no quorum" : ""),
-           hint.empty() ? "The logs of the nodes that hold them say why nobody is elected." : hint, true);
+           hint.empty() ? "The logs of the nodes that hold them say why no leader is elected." : hint, true);
     }
     if (out_.refusing > 0) {
       if (!full.empty()) hint += (hint.empty() ? "" : " ") + ("Free up space on the disk of " + names_of(full) + ".");

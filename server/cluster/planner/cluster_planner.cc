@@ -290,7 +290,8 @@ std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
     return std::nullopt;
   ClusterRecord cluster = *facts.directory->cluster();
   cluster.level = level;
-  return SystemRows{{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster rises to level {}", level)}};
+  return SystemRows{{{cluster_row_key(), cluster.encode()}},
+                    {fmt::format("the cluster is upgraded to level {}", level)}};
 }
 
 // Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk, is on probation or is

@@ -143,7 +143,7 @@ void renew_feeds(const PlannerFacts& facts, DirectoryChange& change) {
     if (!feed.is_on() || std::exchange(feed.history, history) == history) continue;
     feed.id = feed.version = next_feed_version(facts);
     change.feeds[id] = feed.encode();
-    change.events.push_back(fmt::format("the feed of keyspace {} begins anew, because writes may have been lost",
+    change.events.push_back(fmt::format("the feed of keyspace {} restarts, because writes may have been lost",
                                         keyspace_name(*facts.directory, id)));
   }
 }

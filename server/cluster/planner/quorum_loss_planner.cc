@@ -154,7 +154,7 @@ class Rebuild {
       NodeRecord record = known != directory_.all_nodes().end() ? known->second : NodeRecord{id, {}, {}};
       record.membership = std::max(record.membership, Membership::kLost);
       edits_.change.nodes.push_back(std::move(record));
-      edits_.change.events.push_back(fmt::format("node {} is given up: writes that only it had are lost", id.value));
+      edits_.change.events.push_back(fmt::format("node {} is abandoned: writes that only it had are lost", id.value));
     }
   }
 
@@ -263,7 +263,7 @@ void shed_given_up(const Directory& directory, RangeChangeOrders& edits) {
     if (keeps_quorums(sharding::nodes_of(moves ? row.order.members : row.members), lost, row.accept_quorum)) continue;
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));
-    if (nodes = without(nodes, lost); !nodes.empty()) edits.move(row, nodes, "the others were given up");
+    if (nodes = without(nodes, lost); !nodes.empty()) edits.move(row, nodes, "the others were abandoned");
   }
 }
 

@@ -51,7 +51,7 @@ void CutImages::keep(uint64_t cut) {
 
 void CutImages::tick(bool has_room) {
   if (!held_.empty() && (!has_room || node_.full.own)) {
-    loop_.note(LogLevel::kWarn, "the disk is full, so this node drops what it keeps for exports and backups");
+    loop_.note(LogLevel::kWarn, "the disk is full, so this node drops its snapshots for exports and backups");
     held_.clear();
   }
   std::erase_if(held_, [&](const auto& cut) { return loop_.now() >= cut.second.lease_end; });

@@ -230,18 +230,18 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
     case Kind::kFollowerSuspect:
       return note(
           LogLevel::kError,
-          fmt::format("the replica of node {} counts for nothing until it is filled again: {}", node, event.detail));
+          fmt::format("the replica of node {} is excluded from quorums until it is rebuilt: {}", node, event.detail));
     case Kind::kFollowerReadmitted:
-      return note(LogLevel::kInfo, fmt::format("node {} is whole again and counts", node));
+      return note(LogLevel::kInfo, fmt::format("node {} is repaired and counts toward quorums again", node));
     case Kind::kDamaged:
       return note(LogLevel::kError, "replica is corrupt; it serves nothing until its leader has sent a snapshot");
-    case Kind::kMended: return note(LogLevel::kInfo, "replica is whole again");
+    case Kind::kMended: return note(LogLevel::kInfo, "replica is repaired");
     case Kind::kPhase:
       return note(LogLevel::kDebug, fmt::format("term {}, index {}: {}", term, event.index.value, event.detail));
     case Kind::kConfigurationChanged: return note(LogLevel::kInfo, configuration_line(replica.core().configuration()));
-    case Kind::kTransferStarted: return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {}", node));
+    case Kind::kTransferStarted: return note(LogLevel::kInfo, fmt::format("leadership transfer to node {}", node));
     case Kind::kTransferFailed:
-      return note(LogLevel::kInfo, fmt::format("transfer of the lead to node {} has failed{}", node, because));
+      return note(LogLevel::kInfo, fmt::format("leadership transfer to node {} has failed{}", node, because));
     default: return;
   }
 }

@@ -103,7 +103,7 @@ void ClientOriginWatch::sample_loop(Instant now) {
         {busy_us / 1000 / static_cast<double>(loop.uptime_ms - round_.uptime_ms), round_.load / round_.samples, leads});
     if (relief_.yields() != yielded && state_.directory.nodes().size() > 1) {
       loop_.note(LogLevel::kInfo, yielded ? "this node leads the ranges of its clients again"
-                                          : "the loop is full, so other nodes are to lead the ranges of its clients");
+                                          : "this node is overloaded, so it hands its clients' ranges to other nodes");
     }
   }
   round_ = {now, loop.uptime_ms, loop.busy_us};

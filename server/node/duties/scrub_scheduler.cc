@@ -38,7 +38,7 @@ void ScrubScheduler::save() {
   env_.background->submit(JobPriority::kLow, [fs = env_.fs, log = env_.log, path = scrub_path(state_.options.data_dir),
                                               text = fmt::format("{}{}\n", kScrubMagic, base_ms_)] {
     if (const auto saved = storage::write_file_atomic(*fs, path, text); !saved) {
-      log(LogLevel::kWarn, "the time of the scrub is not kept: " + to_string(saved.error()));
+      log(LogLevel::kWarn, "the time of the scrub could not be saved: " + to_string(saved.error()));
     }
     return false;
   });

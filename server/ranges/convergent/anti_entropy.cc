@@ -130,7 +130,7 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
 void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
   if (!range.copy->filled()) {
-    loop_.note(LogLevel::kInfo, range.id, "the replica is filled");
+    loop_.note(LogLevel::kInfo, range.id, "the replica has received all data");
     ranges_.record(range.id, {EventKind::kFilled});
   }
   range.copy->set_filled([this, id = range.id, epoch = known.epoch](std::string_view error) {

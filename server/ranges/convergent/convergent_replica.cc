@@ -119,7 +119,7 @@ void ConvergentReplica::start_survey() {
     if (life.expired() || actor != actor_) return;
     if (!result) {
       loop_.note(LogLevel::kWarn, replica_.range(),
-                 fmt::format("its Merkle tree was not made: {}", to_string(result.error())));
+                 fmt::format("its Merkle tree could not be built: {}", to_string(result.error())));
       restart_at_ = loop_.now() + kSecond;
       return;
     }

@@ -39,7 +39,7 @@ std::vector<BenchSection> protocol_sections() {
             {"lost", "lost"},
             {"reads", "reads"},
             {"stale", "stale"}}},
-          {"A site is cut off. The first write is one in another site.",
+          {"A site is cut off. The first write is measured in another site.",
            {name,
             {"cut_first_write_ms", "first write ms"},
             {"cut_writes", "writes"},

@@ -56,7 +56,7 @@ export const indexes = {
   title: "A local and a global index",
   expect:
     "A local index is stored with its documents, so a write stays in one range, but a query must ask every range. A global " +
-    "index lies by term, so a query asks few ranges, but a write becomes a transaction across ranges.",
+    "index is sharded by term, so a query asks few ranges, but a write becomes a transaction across ranges.",
   async run(guide) {
     const both = [];
     for (const scope of ["local", "global"]) {
