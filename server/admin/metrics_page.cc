@@ -282,7 +282,7 @@ void add_consensus(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_writes_behind_total",
                "Writes that had to wait because too much was proposed and not committed yet.", replica.writes_behind);
   page.counter("cairn_messages_total", "Messages that this node has sent to their subscribers.", facts.own.messages);
-  page.counter("cairn_messages_dropped_total", "Times that messages could not reach the home of their channel.",
+  page.counter("cairn_messages_dropped_total", "Times that messages could not reach the leader of their channel.",
                facts.own.messages_dropped);
   page.counter("cairn_notice_gaps_total", "Times that messages or invalidations from another node may have been lost.",
                facts.own.notice_gaps);
@@ -486,7 +486,8 @@ void add_prometheus(MetricsText& page, const PrometheusMetrics& metrics) {
   page.counter("cairn_prometheus_samples_total", "", metrics.refused, "result=\"refused\"");
   page.counter("cairn_prometheus_skipped_total", "Exemplars, histograms and metadata of remote write.",
                metrics.skipped);
-  page.counter("cairn_prometheus_busy_total", "Remote writes and reads that found too many others.", metrics.busy);
+  page.counter("cairn_prometheus_busy_total", "Remote writes and reads refused because too many were running.",
+               metrics.busy);
 }
 
 // What takes disk and memory, part by part: the parts of the memory add up to what is resident.

@@ -33,8 +33,8 @@ void write_counts(MetricsText& page, const DataPlaneFacts& facts) {
   page.counter("cairn_lsm_compaction_bytes_total", "Bytes that compactions read and wrote.", store.bytes_compacted_in,
                "direction=\"read\"");
   page.counter("cairn_lsm_compaction_bytes_total", "", store.bytes_compacted_out, "direction=\"written\"");
-  page.counter("cairn_lsm_dropped_bytes_total", "Bytes of SSTables that went unread, because all their rows were dead.",
-               store.bytes_dropped);
+  page.counter("cairn_lsm_dropped_bytes_total",
+               "Bytes of SSTables deleted without being read, because all their rows were dead.", store.bytes_dropped);
   page.counter("cairn_lsm_expired_read_bytes_total", "Keys and values of expired rows that compactions had to read.",
                store.bytes_expired_read);
   add_amplification(page, facts.amplification);
@@ -66,7 +66,7 @@ void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
              number(tree.overlap_depth));
   page.gauge("cairn_lsm_droppable_tombstones", "Deletions and expired rows with nothing below that they hide.",
              number(tree.droppable_tombstones));
-  page.gauge("cairn_lsm_expired_blockers", "SSTables of expired rows that cannot go: older rows lie below them.",
+  page.gauge("cairn_lsm_expired_blockers", "SSTables of expired rows that are kept because they hide older rows.",
              number(tree.expired_blocked));
   page.gauge("cairn_lsm_temp_bytes", "Bytes of SSTables that running compactions have written.",
              number(gauges.temp_bytes));
@@ -84,7 +84,7 @@ void add_tree(MetricsText& page, const storage::StoreGauges& gauges) {
 void add_cache(MetricsText& page, const storage::StoreGauges& gauges) {
   for (const auto& [form, bytes] :
        {std::pair("packed", gauges.cache_packed_bytes), std::pair("unpacked", gauges.cache_unpacked_bytes)}) {
-    page.gauge("cairn_lsm_cache_bytes", "Memory of the block cache, by the form in which its blocks lie there.",
+    page.gauge("cairn_lsm_cache_bytes", "Memory of the block cache, by the form in which its blocks are stored.",
                number(bytes), fmt::format("form=\"{}\"", form));
   }
 }

@@ -112,7 +112,7 @@ Result<config::NodeConfig> load_as_service(const std::string& file, const CliInp
   if (!config) {
     std::fprintf(stderr, "%s\n", config.error().message.c_str());
     if (!environment.unreadable.empty()) {
-      std::fprintf(stderr, "looked at without %s, which this user may not read\n", environment.unreadable.c_str());
+      std::fprintf(stderr, "read without %s, which this user may not read\n", environment.unreadable.c_str());
     }
   }
   return config;

@@ -61,9 +61,9 @@ std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, con
     }
     const std::string host = split_address(address).first;
     if (config::is_wildcard(address) || certificate_names_host(context->files().cert, host).value_or(true)) continue;
-    doubts.push_back(
-        fmt::format("`{}` is {}, but the certificate in {} does not name {}: who is sent there will refuse it", key,
-                    address, context->files().cert.path, host));
+    doubts.push_back(fmt::format(
+        "`{}` is {}, but the certificate in {} does not name {}: clients that are sent there will refuse it", key,
+        address, context->files().cert.path, host));
   }
   return doubts;
 }

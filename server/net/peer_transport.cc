@@ -178,7 +178,7 @@ bool PeerTransport::hung_up(const ErrorCodeT& error) {
 void PeerTransport::hello_refused(const std::shared_ptr<Outgoing>& out) {
   if (++out->attempt < secrets_.all().size()) return connect(out);
   metrics_.refused_handshakes.add_owned();
-  refused(*out, "it hung up, so it has another peer.secret, or ends just now");
+  refused(*out, "it hung up, so it has another peer.secret, or is shutting down");
   lost(out, false);
 }
 
@@ -384,7 +384,7 @@ void PeerTransport::send(NodeId to, Channel channel, std::string frame) {
   }
   if (queued > kQueueMax[static_cast<size_t>(channel)]) {
     // The peer does not keep up: start over rather than drop in the middle of a stream.
-    log_(LogLevel::kWarn, fmt::format("node {} does not take its data: reconnecting", to.value));
+    log_(LogLevel::kWarn, fmt::format("node {} has stopped accepting data: reconnecting", to.value));
     const auto copy = out;
     loop_.post([this, copy] { lost(copy, false); });
     metrics_.dropped.add_owned();

@@ -401,7 +401,7 @@ void Snapshots::tick(Instant now) {
     }
   }
   for (uint64_t id : needless) drop_outgoing(id);
-  for (uint64_t id : late) end_outgoing(id, "the receiver has told no progress for too long");
+  for (uint64_t id : late) end_outgoing(id, "the receiver has reported no progress for too long");
   if (queued) start_queued();
   std::erase_if(failures_, [&](const auto& entry) { return now > entry.second.again_at + 10 * kRetryPauseMax; });
   let_logs_go(now);

@@ -151,7 +151,7 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
   if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
-  if (!replica->applier().may_install(begin.position)) return "what is here is as new";
+  if (!replica->applier().may_install(begin.position)) return "this replica is already up to date";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
 }
@@ -379,7 +379,7 @@ void Snapshots::tell_progress(Instant now) {
       reply(incoming, SnapshotReplyFrame::Status::kContinue);
     }
   }
-  for (uint64_t key : late) end_incoming(key, "nothing has come for too long");
+  for (uint64_t key : late) end_incoming(key, "timed out waiting for data");
   for (uint64_t key : homeless) end_incoming(key, "its replica has left this node");
 }
 

@@ -82,7 +82,7 @@ void BootstrapCheck::claimed(const std::string& cluster, NodeId caller, NodeId w
   new_until_ = 0;
   const std::string why = fmt::format(
       "this node has created a new cluster, but node {} of cluster {} looks for its member {} at this address. If this "
-      "node has lost its disk, empty {} and start it with --join. If it shall be a cluster of its own, decommission "
+      "node has lost its disk, empty {} and start it with --join. If it should be a separate cluster, decommission "
       "node "
       "{} over there and remove {}",
       caller.value, to_hex(cluster), wanted.value, state_.options.data_dir, wanted.value, claim_path());
