@@ -180,7 +180,7 @@ Result<void> LiveConfig::rewrite() {
     }
     if (config::value_text(*loaded, key) != config::value_text(config_, key)) {
       return failed("`" + std::string(key.name) +
-                    "` is written in a form that cannot be changed; write one key to a line");
+                    "` stands there in a way that cannot be changed; write one key to a line");
     }
   }
   if (!replace_file(request_.file, changed)) return failed("it cannot be written");

@@ -24,10 +24,11 @@ CatalogEdit RestoreProgress::edit() const {
 }
 
 Error vanished_store(const std::string& name) {
-  return {ErrorCode::kIoError,
-          fmt::format("the store {} had backups, but is empty now. Is its share mounted? To begin a new store "
-                      "there, give it another name in backup.stores",
-                      name)};
+  return {
+      ErrorCode::kIoError,
+      fmt::format("the store {} had backups, and its place is empty now. Is its share mounted? To begin a new store "
+                  "there, give it another name in backup.stores",
+                  name)};
 }
 
 Result<Store> BackupTask::open_store(bool writes) const {
