@@ -8,6 +8,7 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/level.h"
+#include "server/commands/rows/level_message.h"
 #include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
 #include "server/resp/error_texts.h"
@@ -117,9 +118,9 @@ Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& pi
     std::vector<std::string> words;
     for (const series::Sample& sample : samples) {
       if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {
-        return Error{ErrorCode::kUnsupported,
-                     fmt::format("{} is a long series with stale marks, which the cluster takes from level {} on",
-                                 piece.key.text(), kRestoreInPartsLevel)};
+        return Error{
+            ErrorCode::kUnsupported,
+            level_too_low(fmt::format("{}, a long series with stale marks,", piece.key.text()), kRestoreInPartsLevel)};
       }
       words.insert(words.end(), {piece.key.name, std::to_string(sample.ms), fmt::format("{}", sample.value)});
     }

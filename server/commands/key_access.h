@@ -10,6 +10,7 @@
 #include "server/commands/command.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/key_state.h"
+#include "server/commands/rows/level_message.h"
 #include "server/commands/rows/row_format.h"
 #include "server/commands/rows/string_layout.h"
 
@@ -146,13 +147,10 @@ inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
   ctx.reply.error(error);
   return EvalStatus::kDone;
 }
-inline std::string needs_level(std::string_view what) {
-  return "ERR " + std::string(what) + " is available when all nodes have run the new version for cluster.upgrade_delay";
-}
 // An older leader refuses an option that it does not know. A newer one does so too while the cluster is below `level`,
 // so that success does not depend on who leads. False: the error was answered.
 inline bool allows_option(EvalContext& ctx, uint32_t level, std::string_view option) {
-  if (ctx.rows.level < level) ctx.reply.error(needs_level(option));
+  if (ctx.rows.level < level) ctx.reply.error(needs_level(option, level));
   return ctx.rows.level >= level;
 }
 // The reply would become longer than one may be. What was written of it since `start` goes.

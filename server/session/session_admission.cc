@@ -292,10 +292,10 @@ void Session::execute(const Invocation& sent, std::string_view refusal) {
   if (const CommandSpec* newest = once && sent.spec->level > spec->level ? sent.spec : spec;
       newest->level > kFirstLevel && newest->level > sink_.level()) {
     return reject(sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
-                                     : needs_level(newest->name));
+                                     : needs_level(newest->name, newest->level));
   }
   if (spec->older_words_max != 0 && argv.size() > spec->older_words_max && sink_.level() < kLaterCommandsLevel)
-    return reject(needs_level(std::string(spec->name) + " with an option"));
+    return reject(needs_level(std::string(spec->name) + " with an option", kLaterCommandsLevel));
   if (client_.subscribed && client_.proto == 2 && !subscribers_may_run(*spec)) {
     return reject("ERR Can't execute '" + full_name(*spec, subcommand) +
                   "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");

@@ -18,6 +18,7 @@
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
+#include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/flush_guard.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
@@ -308,8 +309,7 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
     if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
-    return done(conflict(fmt::format("the cluster is below level {}", kKeyspacesLevel), field,
-                         "The level rises when all nodes have run this version for cluster.upgrade_delay."));
+    return done(conflict(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
   }
   KeyspaceRecord record = directory.keyspace();
   take_choices(body, record);

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -19,11 +20,8 @@ constexpr Duration kBackupTaskLease = 500 * kMillisecond;  // beyond that of Sys
 constexpr Duration kLostAfter = 3 * kSecond;               // longer than both together
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 
-Error needs_higher_level(std::string_view who_needs, uint32_t level) {
-  return {ErrorCode::kUnsupported,
-          fmt::format(
-              "{} level {}, which a cluster gets when all its nodes have run this version for cluster.upgrade_delay",
-              who_needs, level)};
+Error needs_higher_level(std::string_view feature, uint32_t level) {
+  return {ErrorCode::kUnsupported, level_too_low(feature, level)};
 }
 
 CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
@@ -75,7 +73,7 @@ BackgroundPool& BackupService::threads() {
 }
 
 void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
-  if (node_.admin.level() < kCutsLevel) return done(needs_higher_level("backups need", kCutsLevel));
+  if (node_.admin.level() < kCutsLevel) return done(needs_higher_level("a backup", kCutsLevel));
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -92,7 +90,7 @@ void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std
 void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
-  if (order.replace && node_.admin.level() < kUndoLevel) return done(needs_higher_level("--replace needs", kUndoLevel));
+  if (order.replace && node_.admin.level() < kUndoLevel) return done(needs_higher_level("--replace", kUndoLevel));
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
   const auto edit = [this, order, serial](BackupCatalog& catalog) {
@@ -105,7 +103,7 @@ void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>
 void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
                                  std::function<void(Result<void>)> done) {
   if (schedule.before_flush && node_.admin.level() < kUndoLevel)
-    return done(needs_higher_level("--before-flush needs", kUndoLevel));
+    return done(needs_higher_level("--before-flush", kUndoLevel));
   const auto edit = [this, store, schedule](BackupCatalog& catalog) {
     return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
   };

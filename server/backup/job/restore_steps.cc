@@ -23,6 +23,7 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/rows/level_message.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
@@ -274,14 +275,12 @@ class Restoration {
 
   Result<void> check_all() {
     if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
-      return objection(
-          "the backup may have JSON documents and Bloom filters, and the cluster takes those from level {} on",
-          kRestoreInPartsLevel);
+      return objection("{}",
+                       level_too_low("a backup that may have JSON documents and Bloom filters", kRestoreInPartsLevel));
     }
     if (saved_.level() >= kSparseStringsLevel && live_.level() < kSparseStringsLevel) {
-      return objection(
-          "the backup may have sparse bitmaps and packed hashes, and the cluster takes those from level {} on",
-          kSparseStringsLevel);
+      return objection("{}",
+                       level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {

@@ -8,6 +8,7 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -116,8 +117,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
     return change;
   }
   if (directory.level() < kFeedsLevel) {
-    return refuse(
-        fmt::format("a feed needs level {}; docs/operating/upgrading.md tells when the level rises", kFeedsLevel));
+    return refuse(level_too_low("a feed", kFeedsLevel));
   }
   if (id == kCursorKeyspace) return refuse("this keyspace holds no keys of clients");
   const auto keyspace = keyspace_of_stream(directory, feed.stream);

@@ -10,6 +10,7 @@
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -43,11 +44,8 @@ class Grant {
       : request_(request), facts_(facts), directory_(*facts.directory), edits_(facts, true) {}
 
   Result<DirectoryChange> decide() {
-    if (directory_.level() < kOrdersLevel || directory_.ranges().empty()) {
-      return refusal(
-          "the cluster is below level {} or has no ranges yet; docs/operating/upgrading.md tells when the level rises",
-          kOrdersLevel);
-    }
+    if (directory_.ranges().empty()) return refusal("the cluster has no ranges yet");
+    if (directory_.level() < kOrdersLevel) return refusal("{}", level_too_low("this request", kOrdersLevel));
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;

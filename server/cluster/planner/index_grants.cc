@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "server/commands/rows/level_message.h"
 #include "server/resp/error_texts.h"
 
 namespace cairn::server {
@@ -35,7 +36,8 @@ class IndexGrant {
   }
 
   Result<DirectoryChange> change() {
-    if (directory_.level() < kDocumentIndexesLevel) return refuse(std::string(kNeedsDocumentsLevel));
+    if (directory_.level() < kDocumentIndexesLevel)
+      return refuse(needs_level("altering an index or an alias", kDocumentIndexesLevel));
     std::vector<std::string_view> words;
     Decoder in(request_.text);
     while (!in.at_end()) words.push_back(in.bytes());
@@ -213,11 +215,12 @@ Result<DirectoryChange> grant_index(const Request& request, const Directory& dir
 Result<void> fit_to_level(search::Definition& index, uint32_t level) {
   if (level >= kIndexOptionsLevel) return {};
   if (level < kDocumentIndexesLevel && index.needs_documents_level())
-    return Error{ErrorCode::kInvalidArgument, std::string(kNeedsDocumentsLevel)};
+    return Error{ErrorCode::kInvalidArgument,
+                 needs_level("an index with JSON, vectors or a filter", kDocumentIndexesLevel)};
   index.forget_inert_options();
   if (!index.needs_options_level()) return {};
   return Error{ErrorCode::kInvalidArgument,
-               "ERR a path that compares several values needs level 22 in an index; upgrade all nodes first"};
+               needs_level("an indexed path that compares several values", kIndexOptionsLevel)};
 }
 
 Request index_change(KeyspaceId keyspace, search::Words words) {

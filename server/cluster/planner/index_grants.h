@@ -9,9 +9,6 @@ namespace cairn::server {
 
 inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // Both limits hold for each keyspace.
 
-inline constexpr std::string_view kNeedsDocumentsLevel =
-    "ERR JSON, vectors, filters, aliases and cursors in search need level 20; upgrade all nodes first";
-
 // Drops the options that a cluster of this level cannot store. It fails if that would change the answers of the index.
 Result<void> fit_to_level(search::Definition& index, uint32_t level);
 

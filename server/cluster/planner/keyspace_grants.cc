@@ -12,6 +12,7 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
+#include "server/commands/rows/level_message.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 
@@ -116,8 +117,7 @@ class KeyspaceGrant {
     const bool compound = wanted_.sharding == Sharding::kCompound, ordered = wanted_.sharding == Sharding::kRange;
     const bool hash = compound || wanted_.sharding == Sharding::kHash;
     if (compound && directory_.level() < kCompoundShardingLevel)
-      return objection("the sharding compound needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kCompoundShardingLevel);
+      return objection("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
     // Only a number that somebody has named is a floor.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&

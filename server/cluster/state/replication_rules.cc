@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 #include <utility>
+#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -48,10 +49,7 @@ size_t count_sites(const Directory& directory) {
 
 std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level) {
   if (record.ranges_min == 0) return {};
-  if (level < kRangesMinLevel) {
-    return fmt::format("ranges_min needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kRangesMinLevel);
-  }
+  if (level < kRangesMinLevel) return level_too_low("ranges_min", kRangesMinLevel);
   if (whole) return "a keyspace with the sharding whole has one range";
   const Protocol protocol = record.replication.protocol;
   if (protocol == Protocol::kRaft) return {};
@@ -62,10 +60,7 @@ std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level)
   constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven copies.
   const std::vector<std::string>& zones = record.leader_zones;
   if (zones.empty()) return {};
-  if (level < kLeaderZonesLevel) {
-    return fmt::format("leader_zones needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kLeaderZonesLevel);
-  }
+  if (level < kLeaderZonesLevel) return level_too_low("leader_zones", kLeaderZonesLevel);
   const Protocol protocol = record.replication.protocol;
   if (is_convergent(protocol))
     return fmt::format("the ranges of {} have no leader, so it has no leader_zones", to_string(protocol));
@@ -82,10 +77,7 @@ std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level)
 std::string replication_objection(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};
-  if (directory.level() < kProtocolsLevel) {
-    return fmt::format("the cluster is below level {}; docs/operating/upgrading.md tells when the level rises",
-                       kProtocolsLevel);
-  }
+  if (directory.level() < kProtocolsLevel) return level_too_low("this kind of replication", kProtocolsLevel);
   const auto policy = record.rebalancing.value_or(sharding::Rebalancing::kFixed);
   if (chosen.protocol != Protocol::kRaft && policy != sharding::Rebalancing::kFixed) {
     return fmt::format("the ranges of {} keep their bounds, so its rebalancing is fixed", to_string(chosen.protocol));

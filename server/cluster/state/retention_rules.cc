@@ -4,6 +4,7 @@
 
 #include "base/key_place.h"
 #include "server/commands/rows/level.h"
+#include "server/commands/rows/level_message.h"
 #include "server/commands/rows/retention.h"
 
 namespace cairn::server {
@@ -15,10 +16,7 @@ std::string retention_objection(const KeyspaceRecord& record, bool retained, uin
   if (retained && record.retention_ms == 0) return "a retention can be changed, but not removed";
   if (!retained && record.retention_ms != 0) return "a keyspace gets its retention when it is created";
   if (!retained && record.window_ms == 0) return {};
-  if (level < kRetentionLevel) {
-    return fmt::format("the cluster is below level {}; docs/operating/upgrading.md tells when the level rises",
-                       kRetentionLevel);
-  }
+  if (level < kRetentionLevel) return level_too_low("a retention or a time window", kRetentionLevel);
   if (retained && is_convergent(record.replication.protocol))
     return "a retention needs one leader: the consensus quorum and sites keep no time series";
   if (record.strategy != storage::StrategyKind::kTwcs)
@@ -35,10 +33,7 @@ std::string retention_objection(const KeyspaceRecord& record, bool retained, uin
 
 std::string size_limit_objection(const KeyspaceRecord& record, uint32_t level) {
   if (record.limit == SizeLimit()) return {};
-  if (level < kEvictionLevel) {
-    return fmt::format("a size limit needs level {}; docs/operating/upgrading.md tells when the level rises",
-                       kEvictionLevel);
-  }
+  if (level < kEvictionLevel) return level_too_low("a size limit", kEvictionLevel);
   if (is_convergent(record.replication.protocol))
     return "a size limit needs one leader: the consensus quorum and sites evict no keys";
   return record.retention_ms != 0 ? "a keyspace with a retention has no size limit" : "";

@@ -12,9 +12,6 @@
 
 namespace cairn::server {
 
-inline constexpr std::string_view kHasFeed =
-    "ERR a keyspace with a feed cannot be emptied until the upgrade of the cluster has reached level 24";
-
 // A feed that was turned off or given another stream. Its stream is owed a last entry that says so.
 struct EndedFeed {
   uint64_t id = 0;

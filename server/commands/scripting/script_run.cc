@@ -177,7 +177,9 @@ class ScriptRun final : private lua::Host {
     if (sees_all_keys() && !ctx_.rows.across_ranges) return {};
     if (!has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
       return "ERR " + std::string(name) + " concerns all slots, and `cluster.cross_range: parts` keeps a script in one";
-    return ctx_.rows.level < kScriptListingsLevel ? needs_level(std::string(name) + " in a script") : "";
+    return ctx_.rows.level < kScriptListingsLevel
+               ? needs_level(std::string(name) + " in a script", kScriptListingsLevel)
+               : "";
   }
 
   void show(Argv argv) {

@@ -74,8 +74,10 @@ Series::Series(Call& call, std::string_view key, Reach reach) : call_(call), key
 bool Series::usable() { return call_.ok() && (found_ || call_.reject(exists_ ? kWrongType : kNoSuchSeries)); }
 
 void Series::create(const Options& options, Settings settings) {
-  if (call_.ctx.rows.level < kSeriesLevel)
-    call_.refuse("ERR time series are available when all nodes have run the new version for cluster.upgrade_delay");
+  if (call_.ctx.rows.level < kSeriesLevel) {
+    static const std::string error = needs_level("a time series", kSeriesLevel);
+    call_.refuse(error);
+  }
   head_.version = call_.ctx.rows.next_version(key_prefix_);
   head_.options = options;
   settings_ = std::move(settings);

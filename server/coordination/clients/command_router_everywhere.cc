@@ -12,6 +12,7 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
+#include "server/commands/rows/level_message.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/clients/empty_database.h"
@@ -28,6 +29,10 @@
 
 namespace cairn::server {
 namespace {
+std::string feed_prevents_flush() {
+  return error_reply(needs_level("emptying a keyspace with a feed", kFeedGapsLevel));
+}
+
 KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
   KeyspaceWalk::Slots slots;
   for (const auto& [id, range] : directory.ranges()) {
@@ -139,7 +144,7 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
   // A leader of an older build would refuse its part, after the other ranges have been emptied.
   if (flushes && level() < kFeedGapsLevel && has_feed_among(keyspaces_of(call), hub_))
-    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, error_reply(kHasFeed)); });
+    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, feed_prevents_flush()); });
   if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
   ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
 }
@@ -211,7 +216,7 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
         if (level() < kFeedGapsLevel && has_feed_among(keyspaces, hub_))
-          return range_router_.deliver(call.target, error_reply(kHasFeed));
+          return range_router_.deliver(call.target, feed_prevents_flush());
         ask_keyspaces(call, keyspaces, kNever, false);
       });
 }
@@ -292,9 +297,7 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
 
 void CommandRouter::request(const Request& request, Done done) {
   if (level() < kOrdersLevel) {
-    return loop_.run_later([done = std::move(done)] {
-      done("-ERR the cluster is being upgraded; try again when its level has risen\r\n");
-    });
+    return loop_.run_later([done = std::move(done)] { done(error_reply(needs_level("this request", kOrdersLevel))); });
   }
   system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
     const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);

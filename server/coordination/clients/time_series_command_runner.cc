@@ -226,7 +226,7 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
   series::Search search;
   std::string refusal = series::parse_search(call.argv, search, work->shape);
   if (refusal.empty() && work->shape.query.aggregators.size() > 1 && node_.level() < kSeriesOptionsLevel)
-    refusal = needs_level(series::kSeveralAggregators);
+    refusal = needs_level(series::kSeveralAggregators, kSeriesOptionsLevel);
   if (refusal.empty() && consensus::is_convergent(call.place.keyspace)) refusal = kNoSeriesThere;
   const ReplyTarget target = call.target;
   if (!refusal.empty())
@@ -260,7 +260,7 @@ void TimeSeriesCommandRunner::open(const std::string& name, Done<KeyspaceId> don
 
 Result<KeyspaceId> TimeSeriesCommandRunner::judge(const std::string& name, bool current) const {
   if (!current) return Error{ErrorCode::kUnavailable, "this node cannot tell whether its keyspaces are current"};
-  if (node_.level() < kSeriesLevel) return Error{ErrorCode::kUnavailable, needs_level("a time series")};
+  if (node_.level() < kSeriesLevel) return Error{ErrorCode::kUnavailable, needs_level("a time series", kSeriesLevel)};
   const std::optional<KeyspaceId> keyspace = node_.directory.keyspace_named(name);
   if (!keyspace) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
   if (consensus::is_convergent(*keyspace)) return Error{ErrorCode::kUnsupported, std::string(kNoSeriesThere)};

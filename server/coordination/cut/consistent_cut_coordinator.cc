@@ -105,7 +105,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void drain() {
     const NodeState& node = cuts_.node_;
     if (node.level() != 0 && node.level() < kCutsLevel)
-      return plan_.done(Error{ErrorCode::kUnsupported, needs_level("one moment of the whole cluster").substr(4)});
+      return plan_.done(Error{ErrorCode::kUnsupported, level_too_low("one moment of the whole cluster", kCutsLevel)});
     if (node.level() == 0 || !cuts_.router_.ranges_known()) return fail("this node does not know the ranges yet");
     cut_.parts.emplace_back();
     for (const auto& [keyspace, record] : node.directory.keyspaces()) {

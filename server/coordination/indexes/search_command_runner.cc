@@ -248,10 +248,11 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
                         finds_by_terms(index), call.spec->name == "FT.PROFILE"};
-  if (plan.question->with_scores() && node_.level() < kKnnScoresLevel) return refuse(call, needs_level("WITHSCORES"));
+  if (plan.question->with_scores() && node_.level() < kKnnScoresLevel)
+    return refuse(call, needs_level("WITHSCORES", kKnnScoresLevel));
   if (plan.question->cursor()) {
     if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
-    if (node_.level() < kDocumentIndexesLevel) return refuse(call, kNeedsDocumentsLevel);
+    if (node_.level() < kDocumentIndexesLevel) return refuse(call, needs_level("WITHCURSOR", kDocumentIndexesLevel));
     plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
                          std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
       cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));

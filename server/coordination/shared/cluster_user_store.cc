@@ -57,7 +57,7 @@ void ClusterUserStore::mend_databases() {
 
 void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
-  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users")));
+  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users", kUsersLevel)));
   const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     acl::UserTable table = before;

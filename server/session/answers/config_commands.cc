@@ -105,7 +105,7 @@ void set(const ConnectionCall& call) {
   }
   if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
   const bool old_level = call.sink.level() < kMessagesLevel;
-  if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter));
+  if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter, kMessagesLevel));
   if (old_level) events.reset();
   // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
   if (limit &&

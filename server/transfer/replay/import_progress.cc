@@ -6,6 +6,7 @@
 #include <random>
 #include <set>
 
+#include "server/commands/rows/level_message.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -86,7 +87,7 @@ Result<void> ImportProgress::attach(uint64_t database) {
 }
 
 void ImportProgress::note_error(WriteId write, std::string_view error) {
-  if (error.contains("cluster.upgrade_delay")) return;  // The cluster will take it once its level has risen.
+  if (is_level_too_low(error)) return;  // The cluster will take it once its level has risen.
   if (error.starts_with("ERR ") || error.starts_with("WRONGTYPE ") || error.starts_with("NOGROUP ")) refused_ = write;
 }
 

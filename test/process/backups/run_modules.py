@@ -295,7 +295,7 @@ def below_the_level(workspace, released):
                 found = client("TS.MRANGE", "-", "+", "WITHLABELS", "AGGREGATION", "sum", 10, "FILTER", "kind=old")
                 expect(len(found) == 9, "a search between old and new nodes: %s" % found)
         cairnd("import", to(upgraded), file, code=1, says="for a cluster below level 20")
-    site.run("backup restore --keyspace default --as again", 1, "from level 20 on")
+    site.run("backup restore --keyspace default --as again", 1, "needs level 20")
     cairnd("import", to(site.asked), file, "--skip-unsupported", says="imported 1 key; 9 keys left out")
     site.send([("TS.CREATE", "labelled", "LABELS", "a", "b", "DUPLICATE_POLICY", "SUM")])
     expect(len(pairs(site.call("TS.INFO", "labelled"))[b"labels"]) == 2, "all leaders make the same labels")

@@ -1,0 +1,25 @@
+// The message for a feature that the cluster's level does not have yet.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace cairn::server {
+
+// Older builds end their errors with these words too, and their imports look for them, so they must not change.
+inline constexpr std::string_view kAvailableAfterUpgrade =
+    "available when all nodes have run the new version for cluster.upgrade_delay";
+
+[[gnu::cold]] inline std::string level_too_low(std::string_view feature, uint32_t level) {
+  return (std::string(feature) + " needs level " + std::to_string(level) + ", which is ")
+      .append(kAvailableAfterUpgrade);
+}
+// The same message as the text of an error reply.
+[[gnu::cold]] inline std::string needs_level(std::string_view feature, uint32_t level) {
+  return "ERR " + level_too_low(feature, level);
+}
+// A script adds its name and line to the errors of its commands, so the words need not come last.
+inline bool is_level_too_low(std::string_view error) { return error.contains(kAvailableAfterUpgrade); }
+
+}  // namespace cairn::server
