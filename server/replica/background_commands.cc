@@ -27,6 +27,16 @@ constexpr uint32_t kRunsWithoutHold = 3;
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
+// Only the loop can queue a blocking command that has found nothing. A CLAIM is not queued, because each wake would be
+// as long again. Its node repeats it instead.
+bool must_block_on_loop(const WaitingCommand& waiting) {
+  if (!is_attempt(*waiting.command.spec()) || waiting.detached->reply().starts_with(verdict_text(Verdict::kReply)))
+    return false;
+  std::vector<std::string_view> argv;
+  const auto attempt = Attempt::parse(waiting.command.call(argv).argv);
+  return !attempt || !attempt->wait.recheck_interval();
+}
+
 std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& partners) {
   const bool unnamed_keys =
       is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
@@ -222,9 +232,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
   if (!(validated != nullptr ? validate(waiting, *validated) : holds_partners(waiting))) return;
-  const bool blocks =
-      is_attempt(*waiting.command.spec()) && !command.reply().starts_with(verdict_text(Verdict::kReply));
-  if (command.leader_wanted() || blocks) {
+  if (command.leader_wanted() || must_block_on_loop(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
   }
@@ -315,7 +323,8 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   }
   replica_.admission.wrote(replica_.self, size);
   const uint64_t batch = runner_.evaluator().pending().batch_number();
-  if (const auto attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt)
+  const bool served = is_attempt(*call.spec) && command.reply().starts_with(verdict_text(Verdict::kReply));
+  if (const auto attempt = served ? Attempt::parse(call.argv) : std::nullopt)
     replica_.receipts.add(attempt->ticket, command.reply(), batch);
   ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
   end_write_hold(waiting);

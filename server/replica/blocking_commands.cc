@@ -63,6 +63,8 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
   if (waits && found_nothing(result, text)) {
+    // A poll may have recorded its consumer. The reply at its timeout waits for that batch.
+    if (result.effect_bytes > 0) replica_.admission.wrote(replica_.self, result.effect_bytes);
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/stream/stream_commands.h"
 #include "server/commands/stream/stream_rows.h"
 
 namespace cairn::server {
@@ -37,7 +38,8 @@ EvalStatus answer_nothing(EvalContext& ctx, const Attempt& attempt) {
 EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
   const size_t start = ctx.reply.size();
   answer_verdict(ctx, Verdict::kReply);
-  const EvalStatus status = attempt.spec->evaluate(ctx, attempt.argv);
+  const EvaluateFn evaluate = woken && attempt.wait.group ? &with_call<run_blocked_xreadgroup> : attempt.spec->evaluate;
+  const EvalStatus status = evaluate(ctx, attempt.argv);
   if (status != EvalStatus::kDone) return status;
   const std::string_view reply = std::string_view(ctx.reply.buffer()).substr(start + 1);
   const bool nothing = reply == "_\r\n" || reply == "*-1\r\n" || reply == "$-1\r\n";

@@ -168,6 +168,13 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
   };
   if (rows.packed() != nullptr) {
     visit_members(rows, collect);
+  } else if (!rows.outgrown && rows.count <= PackedItems::kItemsMax) {
+    // Redis still has a compact encoding for this collection, although it has too many bytes to be packed here.
+    visit_members(rows, collect);
+    std::ranges::sort(found, [encoding](const Member& a, const Member& b) {
+      return encoding == Encoding::kSet ? is_before_in_set(a.name, b.name)
+                                        : std::tie(a.value, a.name) < std::tie(b.value, b.name);
+    });
   } else {
     rows.scan({hash_bound(cursor), hash_bound(kHashEnd)}, {.expected = wanted + 1}, look);
   }

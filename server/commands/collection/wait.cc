@@ -2,6 +2,7 @@
 
 #include <cmath>
 
+#include <algorithm>
 #include "server/commands/arguments.h"
 #include "server/commands/keys.h"
 
@@ -19,11 +20,18 @@ bool parse_stream_wait(Argv argv, Wait& wait) {
       at += 2;
     } else if (equals_ignoring_case(argv[at], "BLOCK")) {
       blocks = parse_timeout_ms(argv[++at], wait.timeout_ms).empty();
+    } else if (int64_t ms = 0; equals_ignoring_case(argv[at], "CLAIM") && parse_integer(argv[++at], ms)) {
+      wait.claim_idle_ms = static_cast<uint64_t>(ms);
     }
   }
   return blocks;
 }
 }  // namespace
+
+std::optional<Duration> Wait::recheck_interval() const {
+  return claim_idle_ms.transform(
+      [](uint64_t ms) -> Duration { return std::clamp<uint64_t>(ms / 10, 100, 1000) * kMillisecond; });
+}
 
 std::string_view parse_timeout_seconds(std::string_view text, uint64_t& ms) {
   long double seconds = 0;

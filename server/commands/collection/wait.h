@@ -14,7 +14,11 @@ struct Wait {
   ValueType type = ValueType::kList;
   std::optional<std::string_view> group;  // The consumer group, if the command is XREADGROUP.
   uint64_t timeout_ms = 0;                // 0: the command waits for ever.
+  std::optional<uint64_t> claim_idle_ms;  // The argument of XREADGROUP's option CLAIM.
 
+  // Pending entries become claimable without any change of their key, so the client's node looks again this often.
+  // Returns nothing for a command that only a change can serve.
+  std::optional<Duration> recheck_interval() const;
   // Whether serving the command consumes an element. XREAD does not, so all its waiting clients get a new entry.
   bool takes() const { return type != ValueType::kStream || group; }
 };

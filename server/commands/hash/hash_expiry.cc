@@ -86,6 +86,7 @@ void answer_field_times(Call& call, const TimeForm& form) {
 }
 
 struct SetExOptions {
+  std::optional<bool> key_must_exist;
   std::optional<bool> must_exist;
   std::optional<uint64_t> ms;
   bool keep = false;
@@ -106,6 +107,12 @@ bool parse_setex(Call& call, SetExOptions& options) {
   size_t at = 2;
   for (; at < call.argv.size() && !call.is(at, "FIELDS"); ++at) {
     const TimeForm* form = time_form_at(call, at);
+    if (call.is(at, "XX") || call.is(at, "NX")) {
+      if (options.key_must_exist == call.is(at, "NX")) return call.reject(kSyntaxError);
+      if (!allows_option(call.ctx, kStreamClaimLevel, "HSETEX with NX or XX")) return false;
+      options.key_must_exist = call.is(at, "XX");
+      continue;
+    }
     if (call.is(at, "FXX") || call.is(at, "FNX")) {
       if (options.must_exist) return call.reject("ERR Only one of FXX or FNX arguments can be specified");
       options.must_exist = call.is(at, "FXX");
@@ -171,7 +178,7 @@ void run_hsetex(Call& call) {
   if (!parse_setex(call, options)) return;
   HashView hash(call, call.argv[1]);
   if (!hash.usable()) return;
-  bool allowed = true;
+  bool allowed = !options.key_must_exist || hash.exists() == *options.key_must_exist;
   for (size_t i = 0; options.must_exist && i < options.pairs.size(); i += 2)
     allowed &= hash.has(options.pairs[i]) == options.must_exist;
   call.count(allowed);

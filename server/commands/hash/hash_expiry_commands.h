@@ -75,7 +75,8 @@ inline constexpr auto kHashExpiryCommands = std::to_array<CommandSpec>({
     {.name = "HSETEX", .arity = -6, .flags = kWrite | kDenyOom | kFast, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclWrite | kAclHash | kAclFast, .place = CommandPlace::kRange, .evaluate = &with_call<run_hsetex>,
      .key_flags = "RW update",
-     .arguments = "key:key [condition=(FNX|FXX)] [expiration=(EX seconds:int|PX milliseconds:int|EXAT "
+     .arguments = "key:key [key-condition=(NX|XX)] [condition=(FNX|FXX)] "
+                  "[expiration=(EX seconds:int|PX milliseconds:int|EXAT "
                   "unix-time-seconds:time|PXAT unix-time-milliseconds:time|KEEPTTL)] FIELDS fields={numfields:int "
                   "data={field value}...}",
      .summary = "Sets fields and their expiry", .since = "8.0.0"},

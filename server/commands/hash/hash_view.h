@@ -17,6 +17,7 @@ class HashView {
     return call_.ok() && (!key_.found() || key_.meta().type() == ValueType::kHash || call_.reject(kWrongType));
   }
 
+  bool exists() const { return key_.found(); }
   bool has(std::string_view name) {
     std::optional<ElementValue> value;
     call_.take(find_value(call_.ctx, key_, name, value));

@@ -22,6 +22,7 @@ void run_xpending(Call& call);
 void run_xrange(Call& call);
 void run_xread(Call& call);
 void run_xreadgroup(Call& call);
+void run_blocked_xreadgroup(Call& call);  // A later look for a client that waits. It does not count as a poll.
 void run_xrevrange(Call& call);
 void run_xsetid(Call& call);
 void run_xtrim(Call& call);
@@ -98,8 +99,8 @@ inline constexpr auto kStreamCommands = std::to_array<CommandSpec>({
     {.name = "XREADGROUP", .arity = -7, .flags = kWrite | kBlocking, .movable_keys = {MovableKeys::Kind::kStreams, 4},
      .categories = kAclWrite | kAclStream | kAclSlow | kAclBlocking, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_xreadgroup>, .key_flags = "RO access",
-     .arguments = "GROUP group_consumer={group consumer} [COUNT count:int] [BLOCK milliseconds:int] [NOACK] STREAMS "
-                  "streams={key:key... id...}",
+     .arguments = "GROUP group_consumer={group consumer} [COUNT count:int] [BLOCK milliseconds:int] "
+                  "[CLAIM min-idle-time:int] [NOACK] STREAMS streams={key:key... id...}",
      .summary = "Delivers entries to a consumer of a group", .since = "5.0.0"},
     {.name = "XREVRANGE", .arity = -4, .flags = kReadOnly, .first_key = 1, .last_key = 1, .step = 1,
      .categories = kAclRead | kAclStream | kAclSlow, .place = CommandPlace::kRange,

@@ -8,9 +8,14 @@
 namespace cairn::server {
 namespace {
 
+// A poll that finds nothing records that its consumer was seen only this often, because each record is a write.
+constexpr uint64_t kSeenTimeResolutionMs = 3000;
+// Pending entries are indexed by id and not by time. CLAIM chooses the longest idle ones among at least this many.
+constexpr uint64_t kClaimCandidates = 256;
+
 class StreamRead {
  public:
-  StreamRead(Call& call, bool grouped) : call_(call), grouped_(grouped) {}
+  StreamRead(Call& call, bool grouped, bool is_poll = false) : call_(call), grouped_(grouped), is_poll_(is_poll) {}
 
   void run() {
     if (!parse()) return;
@@ -49,6 +54,8 @@ class StreamRead {
         if (!only_grouped("GROUP")) return false;
         group_ = call_.argv[++at];
         consumer_ = call_.argv[++at];
+      } else if (left > 0 && call_.is(at, "CLAIM")) {
+        if (!parse_claim(++at)) return false;
       } else if (call_.is(at, "NOACK")) {
         if (!only_grouped("NOACK")) return false;
         acknowledged_ = true;
@@ -57,6 +64,15 @@ class StreamRead {
       }
     }
     return call_.reject(kSyntaxError);
+  }
+
+  bool parse_claim(size_t at) {
+    int64_t ms = 0;
+    if (!only_grouped("CLAIM") || !call_.integer(at, ms, "ERR min-idle-time is not an integer or out of range"))
+      return false;
+    if (ms < 0) return call_.reject("ERR min-idle-time must be a positive integer");
+    claim_idle_ms_ = static_cast<uint64_t>(ms);
+    return allows_option(call_.ctx, kStreamClaimLevel, "XREADGROUP with CLAIM");
   }
 
   bool parse_streams(Argv rest) {
@@ -102,7 +118,7 @@ class StreamRead {
     call_.reply.bulk(key);
     const size_t entries_start = call_.reply.size();
     const bool history = grouped_ && after && after != kHighestId;
-    const size_t count = !grouped_ ? write_after(stream, *after).size()
+    const size_t count = !grouped_ ? write_after(stream, *after, limit_).size()
                          : history ? write_history(stream, *after)
                                    : write_new(stream);
     call_.close_array(entries_start, count);
@@ -111,24 +127,62 @@ class StreamRead {
     return false;
   }
 
-  std::vector<StreamId> write_after(Stream& stream, StreamId after) {
-    if (after == kHighestId) return {};
-    return stream.write_entries(after.next(), kHighestId, End::kLow, limit_);
+  std::vector<StreamId> write_after(Stream& stream, StreamId after, uint64_t limit) {
+    if (after == kHighestId || limit == 0) return {};
+    static constexpr std::array<uint64_t, 2> kNeverDelivered{};  // With CLAIM, an entry has an idle time and a count.
+    return stream.write_entries(after.next(), kHighestId, End::kLow, limit,
+                                std::span(kNeverDelivered).first(claim_idle_ms_ ? 2 : 0));
   }
 
-  // A poll that finds nothing writes nothing.
+  // Returns the longest idle deliveries first. Those whose entries were deleted stay with their consumers, as in Redis.
+  std::vector<Delivery> find_claimable(Stream& stream, Group& group, uint64_t idle_ms) {
+    std::vector<Delivery> found;
+    Group::Filter filter{.low = stream.first_id(), .limit = std::max(limit_, kClaimCandidates), .idle_ms = idle_ms};
+    for (bool more = stream.size() > 0; more && found.size() < limit_ && call_.ok();) {
+      std::vector<Delivery> page = group.deliveries(filter);
+      more = page.size() == filter.limit && page.back().id != kHighestId;
+      if (more) filter.low = page.back().id.next();
+      std::ranges::stable_sort(page, {}, &Delivery::time_ms);
+      for (size_t i = 0; i < page.size() && found.size() < limit_; ++i) {
+        if (stream.fields(page[i].id) || !call_.ok()) found.push_back(std::move(page[i]));
+      }
+    }
+    return found;
+  }
+
+  size_t write_claimed(Stream& stream, Group& group, uint64_t idle_ms) {
+    const std::vector<Delivery> claimed = find_claimable(stream, group, idle_ms);
+    for (const Delivery& before : claimed) {
+      stream.write_entry(before.id, stream.fields(before.id), std::array{group.age_ms(before.time_ms), before.count});
+      group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
+    }
+    return claimed.size();
+  }
+
+  void note_empty_poll(Stream& stream, Group& group) {
+    const Consumer* known = group.consumer(consumer_);
+    if (known != nullptr && group.age_ms(known->seen_ms) < kSeenTimeResolutionMs) return;
+    group.see_consumer(consumer_);
+    stream.rows.may_keep_meta_row = true;
+    save(stream, group);
+  }
+
   size_t write_new(Stream& stream) {
     Group group(stream, *group_);
-    const std::vector<StreamId> ids = write_after(stream, group.last_id);
-    if (ids.empty()) return 0;
+    const size_t claimed = claim_idle_ms_ ? write_claimed(stream, group, *claim_idle_ms_) : 0;
+    const std::vector<StreamId> ids = write_after(stream, group.last_id, limit_ - claimed);
+    if (claimed == 0 && ids.empty()) {
+      if (is_poll_) note_empty_poll(stream, group);
+      return 0;
+    }
     for (const StreamId id : ids) {
       group.advance(id);
       if (!acknowledged_) group.deliver(group.delivery(id), {id, consumer_, call_.ctx.rows.now_ms()});
     }
     group.see_consumer(consumer_);
-    if (!acknowledged_) group.note_activity(consumer_);
+    if (!acknowledged_ || claimed > 0) group.note_activity(consumer_);
     save(stream, group);
-    return ids.size();
+    return claimed + ids.size();
   }
 
   size_t write_history(Stream& stream, StreamId after) {
@@ -151,16 +205,19 @@ class StreamRead {
 
   Call& call_;
   const bool grouped_;
+  const bool is_poll_;
   Argv keys_;
   std::optional<std::string_view> group_;
   std::string consumer_;
   uint64_t limit_ = kNoLimit;
+  std::optional<uint64_t> claim_idle_ms_;
   bool acknowledged_ = false;
 };
 
 }  // namespace
 
 void run_xread(Call& call) { StreamRead(call, false).run(); }
-void run_xreadgroup(Call& call) { StreamRead(call, true).run(); }
+void run_xreadgroup(Call& call) { StreamRead(call, true, true).run(); }
+void run_blocked_xreadgroup(Call& call) { StreamRead(call, true).run(); }
 
 }  // namespace cairn::server

@@ -94,23 +94,25 @@ void Stream::visit_all(StreamId from, const std::function<bool(StreamId, Argv)>&
   });
 }
 
-void Stream::write_entry(StreamId id, std::optional<std::string_view> fields) {
+void Stream::write_entry(StreamId id, std::optional<std::string_view> fields, std::span<const uint64_t> numbers) {
   Call& call = rows.call();
-  call.reply.array(2);
+  call.reply.array(2 + numbers.size());
   call.reply.bulk(id.text());
   if (!fields) return call.reply.null_array();
   Decoder in(*fields);
   uint64_t items = in.varint();
   call.reply.array(items);
   for (; items > 0 && in.ok(); --items) call.item(in.bytes());
+  for (const uint64_t number : numbers) call.count(number);
   if (!in.ok()) call.refuse(kCorruptRow);
 }
 
-std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End from, uint64_t limit) {
+std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End from, uint64_t limit,
+                                            std::span<const uint64_t> numbers) {
   std::vector<StreamId> ids;
   rows.scan(entries(low, high), {from, std::min(limit, kEntriesAtFirst)},
             [&](std::string_view row, std::string_view fields) {
-              write_entry(ids.emplace_back(id_of_row(row)), fields);
+              write_entry(ids.emplace_back(id_of_row(row)), fields, numbers);
               return ids.size() < limit && rows.call().ok();
             });
   return ids;

@@ -33,9 +33,10 @@ class Stream {
   void visit_all(StreamId from, const std::function<bool(StreamId, Argv fields)>& visit);
 
   // The write and answer functions write to the reply. `low` and `high` are included.
-  void write_entry(StreamId id, std::optional<std::string_view> fields);
-  std::vector<StreamId> write_entries(StreamId low, StreamId high, End from,
-                                      uint64_t limit);  // It writes no array header.
+  // `numbers` follow the fields of each entry.
+  void write_entry(StreamId id, std::optional<std::string_view> fields, std::span<const uint64_t> numbers = {});
+  std::vector<StreamId> write_entries(StreamId low, StreamId high, End from, uint64_t limit,
+                                      std::span<const uint64_t> numbers = {});  // It writes no array header.
   void answer_entries(StreamId low, StreamId high, End from, uint64_t limit);
 
   void append(StreamId id, Argv fields);

@@ -17,6 +17,7 @@ BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& 
   const Wait wait = wait_of(*call.spec, call.argv).value_or(Wait());
   keys_.assign(wait.keys.begin(), wait.keys.end());
   takes_ = wait.takes();
+  recheck_interval_ = wait.recheck_interval();
 }
 
 void BlockedAcross::attempt() {
@@ -45,6 +46,7 @@ void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows)
   if (std::vector<std::string_view> ids;
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
     std::ranges::copy_backward(ids, words_.end());
+  if (recheck_interval_) schedule(std::min(deadline_, loop_.now() + *recheck_interval_));
   listen(*rows);
 }
 

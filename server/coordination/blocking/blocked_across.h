@@ -25,6 +25,7 @@ class BlockedAcross final : public BlockedCommand {
 
   TransactionCoordinator& transactions_;
   std::vector<std::string> words_, keys_;
+  std::optional<Duration> recheck_interval_;
   bool takes_ = false;
   uint64_t attempts_;
   bool under_way_ = false;

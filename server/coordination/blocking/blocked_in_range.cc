@@ -28,7 +28,8 @@ BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const 
       words_(call.argv.begin(), call.argv.end()),
       key_(ordering_key(call)),
       range_(range_router_.range_at(call).value_or(kAnyRange)),
-      takes_(wait.takes()) {
+      takes_(wait.takes()),
+      renew_every_(wait.recheck_interval().value_or(kRenewEvery)) {
   deadline_ = deadline_in(wait.timeout_ms, loop_.now());
   // The clock counts only milliseconds.
   shared.last_arrival_us = std::max(shared.last_arrival_us + 1, loop_.own_clock().wall_ms() * 1000);
@@ -76,7 +77,7 @@ void BlockedInRange::send() {
   const auto log = range_router_.known_log(range_);
   if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
   if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = BlockingTicket::kNeverServed;
-  const Instant renewal = loop_.now() + (first ? kFirstRenewal : kRenewEvery);
+  const Instant renewal = loop_.now() + (first ? std::min(kFirstRenewal, renew_every_) : renew_every_);
   schedule(ticket.mode == BlockingTicket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
   ++under_way_;
 
@@ -88,8 +89,10 @@ void BlockedInRange::send() {
   call.spec = &kAttemptCommand;
   call.argv = argv;
   if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
+  const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
   range_router_.ask(call, range_,
-                    while_blocked([this, term = ticket.term, attempt = ticket.attempt](std::string_view reply) {
+                    while_blocked([this, term = ticket.term, attempt = ticket.attempt, waits](std::string_view reply) {
+                      if (waits && is_verdict(reply, Verdict::kNothing)) return answered_without_queueing(attempt);
                       const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
                       harmless ? answered(attempt, verdict_text(Verdict::kAgain)) : answered(attempt, reply);
                     }));
@@ -114,6 +117,14 @@ void BlockedInRange::answered(uint64_t attempt, std::string_view reply) {
   if (--under_way_ > 0) return;
   if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send();
   conclude();
+}
+
+// The leader needed a background thread to find nothing, as for a CLAIM among many pending entries, and so has not
+// queued the client. The next renewal looks at all keys again.
+void BlockedInRange::answered_without_queueing(uint64_t attempt) {
+  ticket_.waited = false;
+  if (end_ || !verdict_.empty() || table_.stopped()) return answered(attempt, verdict_text(Verdict::kAgain));
+  --under_way_;
 }
 
 void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {

@@ -39,6 +39,7 @@ class BlockedInRange final : public BlockedCommand {
   void send();
   void hand_over();
   void answered(uint64_t attempt, std::string_view reply);
+  void answered_without_queueing(uint64_t attempt);
   void take_note(uint64_t attempt, std::string_view reply);
   void conclude();
 
@@ -48,6 +49,7 @@ class BlockedInRange final : public BlockedCommand {
   std::string key_;  // The key by which the command finds its range in an ordered keyspace. See ordering_key().
   RangeId range_;
   bool takes_;
+  Duration renew_every_;
   size_t under_way_ = 0;           // So many attempts have not answered.
   size_t losses_ = 0;              // The number of consecutive attempts whose outcome is unknown.
   bool unsure_ = false;            // An attempt whose reply was lost may have popped an element.

@@ -16,7 +16,11 @@ namespace {
 // Keys of one name share their lines, whichever database they are in.
 std::string line_of(const Wait& wait, KeyPlace place) {
   if (!wait.takes()) return {};
-  return std::string(1, static_cast<char>(place.database)).append(to_string(wait.type)).append(wait.group.value_or(""));
+  std::string line = std::string(1, static_cast<char>(place.database)).append(to_string(wait.type));
+  // Only the first client of a line is woken, so all clients of a line must be able to claim the same entries.
+  if (wait.claim_idle_ms) line += std::to_string(*wait.claim_idle_ms);
+  if (wait.group) line.append(":").append(*wait.group);
+  return line;
 }
 
 size_t memory_of(const Waiter& waiter) { return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter); }

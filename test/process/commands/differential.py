@@ -417,7 +417,7 @@ NOT_IN_REDIS |= set(b"bf.add bf.card bf.exists bf.info bf.insert bf.madd bf.mexi
 NOT_IN_REDIS |= set(b"ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.cursor".split())
 NOT_IN_REDIS |= {b"sentinel"}  # Redis has it only when it runs as a sentinel.
 # These take options of later versions too.
-LATER_OPTIONS = set(b"geosearch geosearchstore hscan set xadd xtrim zinter zinterstore zrank zrevrank zscan zunion zunionstore".split())
+LATER_OPTIONS = set(b"geosearch geosearchstore hscan set xadd xreadgroup xtrim zinter zinterstore zrank zrevrank zscan zunion zunionstore".split())
 # Arguments are separated by commas.
 # Their documentation differs: Redis tells no arguments of the first two, Cairn refuses some of the third; the last is told more simply.
 OTHER_DOCS = {b"command|getkeys", b"command|getkeysandflags", b"client|tracking", b"client|kill"}

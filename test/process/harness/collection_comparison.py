@@ -39,6 +39,8 @@ def comparable(name, reply):
         reply = type(reply)(0 if i and isinstance(reply[i - 1], bytes) and reply[i - 1] in OWN_FIELDS else r for i, r in enumerate(reply))
         if len(reply) in (3, 4) and isinstance(reply[-2], int) and isinstance(reply[-1], int):  # the time of a delivery
             reply[-2] = 0
+    if name == "XREADGROUP" and len(reply) == 4 and isinstance(reply[2], int):  # the idle time of a claimed entry
+        reply = [*reply[:2], reply[2] > 0, reply[3]]
     items = [comparable(name, item) for item in reply]
     return type(reply).__name__, sorted(items) if name in UNORDERED else items
 
@@ -74,6 +76,11 @@ def counts_from_the_end(argv):
     return is_after_7_0() and argv[0].startswith("Z") and any(word == "LIMIT" and offset.startswith("-") for word, offset in zip(argv, argv[1:]))
 
 
+def consumer_creations(argv):
+    streams = argv[argv.index("STREAMS", 4) + 1:] if argv[0] == "XREADGROUP" and "STREAMS" in argv[4:] else []
+    return [["XGROUP", "CREATECONSUMER", key, *argv[2:4]] for key in streams[:len(streams) // 2]]
+
+
 def ask(client, commands):
     client.send([[word if isinstance(word, bytes) else word.encode("latin1") for word in argv] for argv in commands])
     return [client.read() for _ in commands]
@@ -101,7 +108,14 @@ class Comparison:
         self.commands += 1
         expect(good, "" if good else "RESP%d %.300r\n  cairn %.700r\n  redis %.700r" % (self.proto, argv, ours, theirs))
 
+    def with_consumers(self, commands):
+        """In Redis 7.0 a poll that finds nothing does not create its consumer, so there each poll follows a command that does."""
+        if not self.follows_7_0 or is_after_7_0():
+            return commands
+        return [each for argv in commands for each in (*consumer_creations(argv), argv)]
+
     def run(self, commands, atomic=False):
+        commands = self.with_consumers(commands)
         sent = [["MULTI"], *commands, ["EXEC"]] if atomic else commands
         ours, theirs = ask(self.ours, sent), ask(self.theirs, sent)
         if atomic and isinstance(ours[-1], list) and isinstance(theirs[-1], list):

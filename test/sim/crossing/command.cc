@@ -35,6 +35,7 @@ constexpr auto kLikenesses = std::to_array<KnownLikeness>({
     {"XTRIM", Likeness::kEqual},
     {"XCLAIM", Likeness::kEqual},
     {"XAUTOCLAIM", Likeness::kEqual},
+    {"XREADGROUP", Likeness::kButForTimes},
     {"XPENDING", Likeness::kButForTimes},
     {"XINFO", Likeness::kButForTimes},
     {"TS.INFO", Likeness::kButForBlocks},

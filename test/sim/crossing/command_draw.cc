@@ -91,6 +91,7 @@ constexpr auto kVocabulary = std::to_array<Vocable>({
     {"XADD", "id", "$id"},
     {"XREAD", "id", "0|2|0-0|+"},
     {"XREADGROUP", "id", ">|>|>|0"},
+    {"XREADGROUP", "CLAIM", "1000000000000"},  // The order of recent deliveries would depend on the clock.
     {"stream", "id", kIds},
     {"stream", "last-id", "$last-id|1"},
     {"stream", "max_deleted_entry_id", kIds},
@@ -408,6 +409,7 @@ Commands CommandDraw::fill(std::string_view group, const std::string& key, bool 
   if (stream) {
     commands.emplace_back(Words{"XGROUP", "CREATE", key, "g", "0"});
     commands.emplace_back(Words{"XREADGROUP", "GROUP", "g", "a", "COUNT", "3", "STREAMS", key, ">"});
+    if (count % 2 == 1) commands.emplace_back(Words{"XCLAIM", key, "g", "a", "0", "1", "3", "TIME", "5"});
   } else {
     commands.emplace_back(std::move(add));
   }

@@ -240,5 +240,38 @@ TEST_CASE("XNACK lets any consumer claim a delivery at once, and FATAL stays the
   CHECK(run_line(h, "XNACK s g FAIL IDS 2 1") == "-ERR number of IDs doesn't match numids\r\n");
 }
 
+TEST_CASE("a poll that finds nothing creates its consumer, and then writes only every three seconds") {
+  SessionHarness h;
+  run_line(h, "XGROUP CREATE s g 0 MKSTREAM");
+  for (int poll = 0; poll < 70; ++poll, h.sink.rows.now += 100) {
+    const auto before = h.sink.rows.rows();
+    CHECK(run_line(h, "XREADGROUP GROUP g c STREAMS s >") == "*-1\r\n");
+    CHECK((h.sink.rows.rows() != before) == (poll % 30 == 0));
+    const std::string consumers = run_line(h, "XINFO CONSUMERS s g");
+    CHECK(field_in(consumers, "idle") == fmt::format(":{}", poll % 30 * 100));
+    CHECK(field_in(consumers, "inactive") == ":-1");
+  }
+}
+
+TEST_CASE("CLAIM returns the longest idle entries before new ones, and passes any number of deleted ones") {
+  SessionHarness h;
+  add_entries(h, 1, 603);
+  run_line(h, "XGROUP CREATE s g 0");
+  run_line(h, "XREADGROUP GROUP g old COUNT 603 STREAMS s >");
+  for (int id = 2; id < 602; ++id) run_line(h, fmt::format("XDEL s {}", id));
+  h.sink.rows.now += 500;
+  run_line(h, "XCLAIM s g old 0 1");
+  run_line(h, "XCLAIM s g old 0 603 IDLE 900");
+  add_entries(h, 604, 2);
+  h.sink.rows.cold = GENERATE(false, true);
+  if (h.sink.rows.cold) h.sink.rows.cool();
+  const auto entry = [](const char* id, int idle, int count) {
+    return fmt::format("*4\r\n{}{}:{}\r\n:{}\r\n", test::bulk(id), test::request({"f", "v"}), idle, count);
+  };
+  CHECK(run_line(h, "XREADGROUP GROUP g new COUNT 3 CLAIM 500 STREAMS s >") ==
+        "*1\r\n*2\r\n$1\r\ns\r\n*3\r\n" + entry("603-0", 900, 2) + entry("602-0", 500, 1) + entry("604-0", 0, 0));
+  CHECK(run_line(h, "XPENDING s g - + 9 new").starts_with("*3\r\n"));
+}
+
 }  // namespace
 }  // namespace cairn::server
