@@ -1,5 +1,5 @@
 // What became of a call. Replies travel as the bytes that the client gets, and only this file derives an outcome from
-// those bytes.
+// those bytes. An error that a script returns is marked on its way (script_error.h), so its outcome is always kDone.
 #pragma once
 
 #include <algorithm>
@@ -43,9 +43,9 @@ inline constexpr std::string_view kNoFlushQuorum =
 
 inline Outcome outcome_of(std::string_view reply) {
   if (!reply.starts_with('-')) return Outcome::kDone;
-  if (reply.starts_with("-CLUSTERDOWN")) return Outcome::kNotApplied;
+  if (reply.starts_with("-CLUSTERDOWN ")) return Outcome::kNotApplied;
   if (reply.starts_with(kShortOfDurability)) return Outcome::kShortOfCopies;
-  if (reply.starts_with("-INDETERMINATE")) return Outcome::kUnknown;
+  if (reply.starts_with("-INDETERMINATE ")) return Outcome::kUnknown;
   return reply == kReshaped ? Outcome::kRangeChanged : Outcome::kDone;
 }
 
@@ -65,7 +65,7 @@ inline bool is_indeterminate(Outcome outcome) {
 // Whether an error says that the cluster has failed a command which was in order.
 inline bool tells_of_failure(std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
-  return outcome == Outcome::kNotApplied || is_indeterminate(outcome) || reply.starts_with("-MISCONF");
+  return outcome == Outcome::kNotApplied || is_indeterminate(outcome) || reply.starts_with("-MISCONF ");
 }
 
 // ---- commands that run in several parts ----

@@ -142,6 +142,11 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kSparseStringsLevel, "bitmaps are sparse, and bit offsets reach 2^32 - 1"},
     {kPackedCollectionsLevel, "small collections are packed into one row"},
     {kSentinelMasterLevel, "all [sentinels](../using/clients.md#sentinel) name the same master"},
+    {kStreamClaimLevel, "XREADGROUP CLAIM; HSETEX NX and XX"},
+    {kQueuedCommandsLevel,
+     "PUBSUB and blocking pops in scripts; KEYS, SCAN, DBSIZE, RANDOMKEY and MEMORY USAGE in MULTI; a transaction "
+     "carries each script's text once"},
+    {kReplyOutcomesLevel, "an error that a script returns is never taken for a failure of the cluster"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

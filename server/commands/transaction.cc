@@ -12,6 +12,7 @@
 #include "server/commands/once.h"
 #include "server/commands/rows/row_class.h"
 #include "server/resp/reply_parser.h"
+#include "server/resp/script_error.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -64,7 +65,7 @@ Answered find_changes(EvalContext ctx, std::string_view watched, bool& changed) 
   return std::nullopt;
 }
 
-EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
+EvalStatus run_command(EvalContext& ctx, std::string_view bytes, ScriptTextsBySha& texts) {
   std::vector<std::string_view> words;
   const CommandSpec* spec = read_words(bytes, words) && !words.empty() ? find_queued_command(words[0]) : nullptr;
   if (spec == nullptr) return fail(ctx, kMalformed);
@@ -73,6 +74,7 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes) {
     const EvaluateFn evaluate = arity_matches(spec->arity, words.size()) ? database_command(*spec) : nullptr;
     return evaluate != nullptr ? evaluate(ctx, words) : fail(ctx, kMalformed);
   }
+  if ((spec->flags & kRunsScripts) != 0) fill_in_script_text(words, texts);
   if (const Answered answered = admit(ctx, *spec, words)) return *answered;
   std::optional<uint16_t> slot;  // of the first key
   for_each_key(key_positions(*spec), words, [&](std::string_view key) {
@@ -118,12 +120,14 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
   bool needs_rows = false;
   if (!bare) ctx.reply.array(commands.size());
   ctx.rows.work.allow_arguments(commands.size() + 2);
+  ScriptTextsBySha texts;
   size_t charged = before.bytes;
   for (const std::string_view command : commands) {
     const size_t own_start = ctx.reply.size(), written = ctx.rows.written().bytes;
     if (!ctx.rows.work.spend(kWorkOfCommand + (written - std::exchange(charged, written)) / kWrittenBytesInUnit))
       return EvalStatus::kNeedsRows;
-    const EvalStatus status = run_command(ctx, command);
+    const EvalStatus status = run_command(ctx, command, texts);
+    if (!bare) remove_script_mark(ctx.reply.buffer(), own_start);
     const std::string excess = end_inner_command(ctx.rows, before);
     needs_rows = status == EvalStatus::kNeedsRows || ctx.rows.work.exceeded() || needs_rows;
     if (needs_rows) {

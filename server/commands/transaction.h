@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -57,6 +58,11 @@ extern const CommandSpec kExecScriptingCommand;  // with scripts or messages
 inline constexpr std::array kExecCommands{&kWatchCommand, &kExecCommand, &kExecDeletingCommand, &kExecReadingCommand,
                                           &kExecScriptingCommand};
 const CommandSpec& exec_command(uint64_t flags);  // `flags`: those of all its commands, or-ed
+
+// In a transaction only the first call of each script needs to carry its text. This records that text in `texts`, and
+// puts it into the words of later calls.
+using ScriptTextsBySha = std::map<std::string_view, std::string_view>;
+void fill_in_script_text(std::vector<std::string_view>& words, ScriptTextsBySha& texts);
 
 // For one argument: key and mark of each, or the words of a command.
 inline void append_words(std::string& out, Argv words) {

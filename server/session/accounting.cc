@@ -5,6 +5,7 @@
 #include "server/call/outcome.h"
 #include "server/commands/acl/secrets.h"
 #include "server/resp/reply_parser.h"
+#include "server/resp/script_error.h"
 #include "server/session/users/audited.h"
 
 namespace cairn::server {
@@ -83,7 +84,7 @@ void CommandAccounting::note_time(Instant served_at) {
     CommandStats::Entry& entry = stats_->of(*trace.spec, trace.subcommand);
     if (failed) {
       entry.failed.add();
-      stats_->count_error(reply);
+      stats_->count_error(without_script_mark(reply));
     }
     if (timing) stats_->took(entry, took, hub_.settings.latency_tracking);
     if (!trace.inner.empty()) account_inner(trace, reply, took);
@@ -128,7 +129,7 @@ void CommandAccounting::account_inner(const CommandTrace& trace, std::string_vie
 
 void CommandAccounting::answered(const Account& account, std::string_view reply, Instant served_at) {
   begin_trace(trace_, account);
-  if (hub_.users.audit) audit_account(hub_.users, client_, account, reply);
+  if (hub_.users.audit) audit_account(hub_.users, client_, account, without_script_mark(reply));
   const Instant began = started_;
   note_time(served_at);
   const Duration took = started_ - std::min(started_, began);
@@ -159,7 +160,7 @@ void CommandAccounting::answered_later(const Account& account, CommandTrace& tra
 void CommandAccounting::late_reply(const CommandTrace& trace, std::string_view reply, Instant at) {
   if (hub_.users.audit && !audited_action(*trace.spec, trace.subcommand).empty()) {
     const auto words = unpack_arguments(trace.arguments);
-    audit_command(hub_.users, client_, {trace.spec, trace.subcommand, words}, reply);
+    audit_command(hub_.users, client_, {trace.spec, trace.subcommand, words}, without_script_mark(reply));
   }
   if (!hub_.settings.timing()) return account(trace, reply, 0);
   const Instant now = at != 0 ? at : sink_.now();

@@ -78,7 +78,7 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of_exec() const {
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
     in_range = true;
-    needs_leader = needs_leader || writes_or_scripts(*command.spec, command.subcommand) ||
+    needs_leader = needs_leader || command.as_script || writes_or_scripts(*command.spec, command.subcommand) ||
                    command.spec->place == CommandPlace::kHome;
     if (is_vacant(command.selected.keyspace)) number = command.selected.number;
   }

@@ -8,6 +8,7 @@
 #include "server/commands/leaving.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
+#include "server/resp/script_error.h"
 #include "server/session/connection_commands.h"
 
 namespace cairn::server {
@@ -155,6 +156,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
     return;
   }
   if (account.spec != nullptr) accounts_.answered(account, std::string_view(target).substr(start), served_at);
+  remove_script_mark(target, start);
   replies_.finish(sequence);
 }
 

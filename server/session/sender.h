@@ -1,6 +1,7 @@
 // Brings each admitted command of a connection to where it runs, and keeps the commands of the connection in order.
 #pragma once
 
+#include <set>
 #include "server/session/accounting.h"
 #include "server/session/parts/key_locator.h"
 #include "server/session/traced_command.h"
@@ -110,7 +111,9 @@ class CommandSender {
                       Barrier::Rewrite rewrite);
   // Passes a command to the CommandSink. Its reply goes into the slot `sequence`, which was just opened.
   void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
-  std::string queued_script(const QueuedCommand& command, KeyPlace place);
+  // `carried` collects the SHA-1 of each script whose text the transaction has already. That text is left out.
+  std::string queued_script(const QueuedCommand& command, KeyPlace place,
+                            std::set<std::string, std::less<>>* carried = nullptr);
   bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
 
  private:

@@ -47,6 +47,7 @@ std::string_view check_key_count(Argv argv, bool function) {
 struct ResolvedScript {
   const CommandSpec* carrier = nullptr;
   const SharedBytes* shared_text = nullptr;  // Null: the text is that of a library.
+  std::string_view sha;
 };
 
 // `words` point into `argv`, `header` and the hub.
@@ -85,7 +86,7 @@ Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client
   words.reserve(argv.size() + 1);
   words = {carrier->name, header, found.program.text};
   words.insert(words.end(), argv.begin() + 2, argv.end());
-  return ResolvedScript{carrier, found.shared_text};
+  return ResolvedScript{carrier, found.shared_text, found.program.sha};
 }
 
 // Returns the words in a form that every queue on their way keeps without a copy of the text. Null: that would not pay.
@@ -193,16 +194,20 @@ std::optional<std::string> CommandSender::send_script_on(std::vector<std::string
 // A script that runs alone in an EXEC counts as known afterwards.
 bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone) {
   if (!places_.joins_ranges(place.keyspace)) return true;
-  const std::string queued = queued_script(script, place);
-  std::vector<std::string_view> words;
-  const auto call = read_words(queued, words) ? ScriptCall::parse(words) : std::nullopt;
+  std::vector<std::string_view> argv, words;
+  (void)read_words(script.words, argv);
+  std::string header;
+  const auto resolved =
+      resolve_script(hub_, client_, places_, *script.spec, argv, script.selected, place.keyspace, 0, header, words);
+  const auto call = resolved ? ScriptCall::parse(words) : std::nullopt;
   if (!call || hub_.cross_slot_scripts.of(call->identity()) == CrossSlotScripts::Kind::kOwnSlot) return true;
   if (runs_alone) hub_.cross_slot_scripts.stayed(call->identity());
   return false;
 }
 
 // The words of a queued script as they travel in EXEC. Where it cannot run, they answer the error in its place.
-std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place) {
+std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place,
+                                         std::set<std::string, std::less<>>* carried) {
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
@@ -211,6 +216,8 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
+  } else if (carried != nullptr && sink_.level() >= kQueuedCommandsLevel && !carried->emplace(carrier->sha).second) {
+    words[ScriptCall::kTextAt] = {};
   }
   append_words(out, words);
   return out;

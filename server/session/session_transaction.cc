@@ -9,7 +9,10 @@
 #include "server/commands/acl/user.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
+#include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
+#include "server/commands/rows/level_message.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
 #include "server/resp/reply_parser.h"
@@ -20,6 +23,7 @@ constexpr std::string_view kBadReply = "ERR internal error: the reply of a trans
 constexpr std::string_view kTokenWithoutLeader = "ERR CAIRN.ONCE needs a keyspace with one leader";
 constexpr std::string_view kFlushCannotWait =
     "ERR FLUSHDB must wait for a backup (`cairnd backup schedule --before-flush`), and cannot be part of a transaction";
+constexpr std::string_view kKeysOfOtherKeyspace = "CROSSSLOT the transaction has keys of another keyspace";
 constexpr size_t kAppliedAt = 6;  // CAIRN.IMPORT APPLY id database previous offset
 
 void answer_queued(CommandSender& sender, const QueuedCommand& command, std::string& target) {
@@ -81,6 +85,29 @@ bool is_failed_script(std::string_view command) {
   std::vector<std::string_view> words;
   const auto call = read_words(command, words) ? ScriptCall::parse(words) : std::nullopt;
   return call && (call->options & ScriptCall::kFailed) != 0;
+}
+
+// Whether the command has no evaluator of its own, but a leader can run it for a script. That is true of MEMORY USAGE
+// and of the commands that list keys.
+bool runs_as_script(const Invocation& command) {
+  return lists_keys(*command.spec) || ((command.flags() & kInRange) != 0 && key_positions(*command.subcommand).any());
+}
+
+std::string single_command_script(const QueuedCommand& command, bool whole) {
+  std::vector<std::string_view> argv;
+  (void)read_words(command.words, argv);
+  const uint8_t options =
+      ScriptCall::kSingleCommand | ScriptCall::kOnlyReads | (whole ? ScriptCall::kAnySlot : ScriptCall::kMayLeave);
+  const std::string header = ScriptCall{options, {}}.header();
+  const bool has_key = !lists_keys(*command.spec);
+  std::string out;
+  append_words(out, std::array<std::string_view, 4>{kScriptReadingCommand.name, header, {}, has_key ? "1" : "0"});
+  if (has_key) put_bytes(out, argv[2]);
+  return out + command.words;
+}
+
+std::string concerns_all_ranges(const CommandSpec& spec) {
+  return "ERR " + std::string(spec.name) + " concerns all ranges and cannot be part of a transaction";
 }
 
 // XGROUP as a whole adds data, but XGROUP DESTROY must pass on a full disk.
@@ -150,14 +177,15 @@ void TransactionCommands::queue(const Invocation& command) {
   const Argv argv = command.argv;
   if (spec.session == SessionCommand::kHello || (spec.flags & kNoMulti) != 0)
     return sender_.refuse("ERR Command not allowed inside a transaction");
+  if (runs_as_script(command)) return queue_as_script(command);
   const bool of_databases = concerns_databases(spec, argv);
   if (of_databases && spec.session != SessionCommand::kSelect) {
     if (!is_default(client_.transaction.place().value_or(KeyPlace()).keyspace))
-      return sender_.refuse("CROSSSLOT the transaction has keys of another keyspace");
+      return sender_.refuse(kKeysOfOtherKeyspace);
     if (flushes_selected(spec) && sink_.flush_needs_backup({})) return sender_.refuse(kFlushCannotWait);
     client_.transaction.use_place({}, {});
   } else if (spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk) {
-    return sender_.refuse("ERR " + std::string(spec.name) + " concerns all ranges and cannot be part of a transaction");
+    return sender_.refuse(concerns_all_ranges(spec));
   }
   // They are answered elsewhere or later, or have no reply that EXEC could give.
   const std::string_view second = subcommand != nullptr ? subcommand->name : "";
@@ -177,6 +205,39 @@ void TransactionCommands::queue(const Invocation& command) {
   }
   client_.transaction.queue(spec, subcommand, argv, of_databases, sender_.places().selection());
   answer_status("QUEUED");
+}
+
+void TransactionCommands::queue_as_script(const Invocation& command) {
+  const auto& [spec, subcommand, argv] = command;
+  if (sink_.level() < kQueuedCommandsLevel)
+    return sender_.refuse(needs_level(std::string(spec->name) + " in a transaction", kQueuedCommandsLevel));
+  if (too_much(argv)) return client_.transaction.fail();
+  if (lists_keys(*spec)) {
+    if (!join_all_keys(*spec)) return client_.transaction.fail();
+  } else {
+    const auto place = join(kMemoryUsageCommand, argv.subspan(1, 2));
+    if (!place) return client_.transaction.fail();
+    client_.transaction.use_place(*place, argv[2]);
+  }
+  client_.transaction.queue(*spec, subcommand, argv, false, sender_.places().selection(), true);
+  answer_status("QUEUED");
+}
+
+// Extends the transaction to all keys of the selected keyspace. Answers an error and returns false if it cannot.
+bool TransactionCommands::join_all_keys(const CommandSpec& spec) {
+  const KeyLocator& places = sender_.places();
+  const KeyspaceId keyspace = places.selection().keyspace;
+  const KeyPlace all{keyspace, places.is_whole(keyspace) ? uint16_t{0} : kAcrossRanges};
+  if (all.slot == kAcrossRanges && !places.joins_ranges(keyspace)) {
+    sender_.answer_error(concerns_all_ranges(spec));
+    return false;
+  }
+  if (client_.transaction.place().value_or(all).keyspace != keyspace) {
+    sender_.answer_error(kKeysOfOtherKeyspace);
+    return false;
+  }
+  client_.transaction.use_place(all, {});
+  return true;
 }
 
 // True: the error was answered.
@@ -230,6 +291,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
+           (command.as_script && lists_keys(*command.spec)) ||
            (is_script(command) && !place.needs_all_keys && !sender_.stays_in_slot(command, place, replies_.empty()));
   };
   const Invocation sent = once != nullptr ? *once : Invocation{&spec, nullptr, {}};
@@ -262,9 +324,16 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
     argv.push_back(token_command = token->encode());
   }
   std::list<std::string> scripts;
+  std::set<std::string, std::less<>> carried;
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
-    argv.push_back(is_script(command) ? scripts.emplace_back(sender_.queued_script(command, place)) : command.words);
+    if (command.as_script) {
+      argv.push_back(scripts.emplace_back(single_command_script(command, sender_.places().is_whole(place.keyspace))));
+      flags |= kRunsScripts;
+      continue;
+    }
+    argv.push_back(is_script(command) ? scripts.emplace_back(sender_.queued_script(command, place, &carried))
+                                      : command.words);
     flags |= flags_for_carrier(*command.spec, command.subcommand);
   }
   const Account account{{&spec, nullptr, {}}, &transaction.commands()};

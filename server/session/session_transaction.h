@@ -28,6 +28,8 @@ class TransactionCommands {
   void watch(const CommandSpec& spec, Argv argv);
   void exec(const CommandSpec& spec, const Invocation* once = nullptr);
   void apply_imported(const Invocation& sent);
+  void queue_as_script(const Invocation& command);
+  bool join_all_keys(const CommandSpec& spec);
   bool too_much(Argv argv);
   bool concerns_databases(const CommandSpec& spec, Argv argv);
   std::optional<KeyPlace> join(const CommandSpec& spec, Argv argv);

@@ -1,8 +1,10 @@
 #include "server/commands/messages/publish.h"
 
+#include "server/commands/info/command_info.h"
 #include "server/commands/key_access.h"
 #include "server/commands/messages/message_commands.h"
 #include "server/commands/messages/subscriber_counts.h"
+#include "server/commands/rows/glob.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -39,6 +41,38 @@ Notice message_of(Argv publish) {
 }
 
 EvalStatus evaluate_publish(EvalContext& ctx, Argv argv) { return answer(ctx, send_message(ctx, message_of(argv))); }
+
+size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, NodeId node, RespWriter& reply) {
+  const std::string_view subcommand = look_up(argv).subcommand->name;
+  const Topic topic = subcommand == "NUMPAT"            ? Topic::kPattern
+                      : subcommand.starts_with("SHARD") ? Topic::kShardChannel
+                                                        : Topic::kChannel;
+  const auto lock = audience.lock();
+  if (subcommand.ends_with("NUMSUB")) {
+    reply.array(2 * (argv.size() - 2));
+    for (const std::string_view name : argv.subspan(2)) {
+      reply.bulk(name);
+      reply.integer(static_cast<int64_t>(audience.count(topic, name, node)));
+    }
+    return argv.size() - 2;
+  }
+  if (subcommand == "HELP" || argv.size() > 3) {
+    subcommand == "HELP" ? answer_help(*find_command(argv[0]), reply) : reply.error(odd_arguments("PUBSUB", argv[1]));
+    return 0;
+  }
+  std::vector<std::string_view> names;
+  for (const auto& [name, counts] : audience.names(topic)) {
+    if ((node.value == 0 || counts.contains(node)) && (argv.size() < 3 || glob_matches(argv[2], name)))
+      names.push_back(name);
+  }
+  if (topic == Topic::kPattern) {
+    reply.integer(std::ssize(names));
+  } else {
+    reply.array(names.size());
+    for (const std::string_view name : names) reply.bulk(name);
+  }
+  return audience.names(topic).size();
+}
 
 const CommandSpec kPublishCommand = internal_command("\x01PUBLISH", 2, kSendsMessages, &publish_at_home);
 

@@ -16,4 +16,8 @@ Notice message_of(Argv publish);  // Makes the notice of a PUBLISH or SPUBLISH c
 // It may be sent again, because nodes drop a message whose sender and number they have seen.
 extern const CommandSpec kPublishCommand;
 
+// Answers a known subcommand of PUBSUB about the subscribers of `node`, or of all nodes if that is 0. Returns the
+// number of names that it has examined. It may be called on any thread.
+size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, NodeId node, RespWriter& reply);
+
 }  // namespace cairn::server

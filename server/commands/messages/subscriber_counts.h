@@ -25,6 +25,9 @@ class SubscriberCounts {
     return any(Topic::kChannel) || any(Topic::kPattern) ? events_.load(std::memory_order_relaxed) : 0;
   }
 
+  // Another thread holds this lock while it uses names() or count().
+  [[nodiscard]] std::unique_lock<std::mutex> lock() const { return std::unique_lock(mutex_); }
+
   void set_events(uint32_t events) { events_ = events; }
   void set(NodeId node, Topic topic, std::string_view name, uint64_t listeners);
   void forget(NodeId node);

@@ -5,6 +5,9 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
+#include "server/commands/messages/publish.h"
+#include "server/commands/messages/subscriber_counts.h"
+#include "server/resp/number.h"
 #include "sharding/slot.h"
 #include "storage/rows/row_page.h"
 
@@ -130,6 +133,14 @@ void write_time(EvalContext& ctx) {
   ctx.reply.bulk(std::to_string(us % 1'000'000));
 }
 
+EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
+  if (!allows_option(ctx, kQueuedCommandsLevel, "PUBSUB in a script")) return EvalStatus::kDone;
+  const SubscriberCounts nobody;
+  const size_t examined =
+      answer_pubsub(ctx.rows.audience != nullptr ? *ctx.rows.audience : nobody, argv, {}, ctx.reply);
+  return ctx.rows.work.spend(examined) ? EvalStatus::kDone : EvalStatus::kNeedsRows;
+}
+
 EvalStatus count_database(EvalContext& ctx, Argv argv) { return list_keys(ctx, *find_command("DBSIZE"), argv); }
 
 }  // namespace
@@ -142,6 +153,16 @@ bool lists_keys(const CommandSpec& spec) {
          form == CommandForm::kRandomKey;
 }
 
+std::string_view memory_usage_error(Argv argv) {
+  for (size_t i = 3; i < argv.size(); i += 2) {
+    int64_t samples = 0;
+    if (!equals_ignoring_case(argv[i], "SAMPLES") || i + 1 == argv.size()) return kSyntaxError;
+    if (!parse_integer(argv[i + 1], samples)) return kNotAnInteger;
+    if (samples < 0) return kSyntaxError;
+  }
+  return {};
+}
+
 EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv, bool whole) {
   const std::string_view name = spec.name;
   const auto is = [&](std::string_view container, std::string_view subcommand) {
@@ -151,7 +172,11 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
     ctx.rows.crossed_slots = true;
     return spec.form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
   }
-  if (is("MEMORY", "USAGE")) return kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2));
+  if (is("MEMORY", "USAGE")) {
+    const std::string_view error = memory_usage_error(argv);
+    return error.empty() ? kMemoryUsageCommand.evaluate(ctx, argv.subspan(1, 2)) : fail(ctx, error);
+  }
+  if (name == "PUBSUB") return evaluate_pubsub(ctx, argv);
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));
   if (name == "SELECT") return evaluate_select(ctx, argv);
   if (name == "TIME") {

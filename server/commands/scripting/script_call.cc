@@ -3,6 +3,7 @@
 #include "base/checksum.h"
 #include "server/commands/key_access.h"
 #include "server/commands/scripting/script_run.h"
+#include "server/commands/transaction.h"
 #include "server/resp/number.h"
 
 namespace cairn::server {
@@ -61,7 +62,14 @@ std::optional<ScriptCall> ScriptCall::parse(Argv argv) {
   call.allows_oom = argv[0] == kScriptDeletingCommand.name;
   call.keys = rest.first(static_cast<size_t>(keys));
   call.arguments = rest.subspan(call.keys.size());
+  if ((call.options & kSingleCommand) != 0 && call.arguments.empty()) return std::nullopt;
   return call;
+}
+
+void fill_in_script_text(std::vector<std::string_view>& words, ScriptTextsBySha& texts) {
+  const auto call = ScriptCall::parse(words);
+  if (call && !call->program.sha.empty())
+    words[ScriptCall::kTextAt] = texts.try_emplace(call->program.sha, call->program.text).first->second;
 }
 
 bool carries_script(std::string_view name) {

@@ -28,6 +28,8 @@ struct ScriptCall {
     kConfined = 16,
     kMayLeave = 32,    // At a key of another slot, the script answers kLeavesSlot.
     kRestricted = 64,  // The script has only the `rights` of its user.
+    // There is no program. The arguments are one command of a transaction, which runs as if a script had called it.
+    kSingleCommand = 128,
   };
   uint8_t options = 0;
   lua::Program program;

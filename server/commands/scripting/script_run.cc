@@ -15,7 +15,9 @@
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_command_stats.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
+#include "server/resp/script_error.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -51,8 +53,30 @@ class ScriptRun final : private lua::Host {
       calls_.finish(std::string_view(ctx_.reply.buffer()).substr(start));
       ctx_.rows.notices.push_back({.kind = Notice::Kind::kScriptCalls, .data = calls_.encode()});
     }
-    if (outcome != lua::Outcome::kStopped)
-      return outcome == lua::Outcome::kReplied ? EvalStatus::kDone : EvalStatus::kRefused;
+    if (outcome == lua::Outcome::kStopped) return conclude_stopped();
+    if (outcome == lua::Outcome::kRefused) return EvalStatus::kRefused;
+    if (ctx_.reply.buffer()[start] == '-') mark_error(start);
+    return EvalStatus::kDone;
+  }
+
+  // The session has counted the command and shown it to monitors, as it does with all commands of a transaction.
+  EvalStatus run_single_command() {
+    std::string text;
+    if (!call(call_.arguments, ctx_.reply.proto(), text)) return conclude_stopped();
+    ctx_.reply.raw(text);
+    return EvalStatus::kDone;
+  }
+
+ private:
+  // A script that passes on the refusal of a full disk reports a real failure, so that error stays unmarked.
+  void mark_error(size_t start) {
+    const NoRoom no_room = ctx_.rows.cache.no_room;
+    std::string& buffer = ctx_.reply.buffer();
+    if (no_room != NoRoom::kNone && is_error(std::string_view(buffer).substr(start), error_for(no_room))) return;
+    if (ctx_.rows.level >= kReplyOutcomesLevel) buffer.insert(start, kScriptErrorMark);
+  }
+
+  EvalStatus conclude_stopped() {
     if (!refusal_.empty()) {
       ctx_.reply.raw(refusal_);
       return EvalStatus::kRefused;
@@ -64,7 +88,6 @@ class ScriptRun final : private lua::Host {
     return EvalStatus::kNeedsRows;
   }
 
- private:
   bool call(Argv argv, int proto, std::string& text) override {
     if (!spend(kStepsOfCommand)) return false;
     RespWriter reply(text, proto);
@@ -81,7 +104,7 @@ class ScriptRun final : private lua::Host {
     if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && ctx_.rows.leader != nullptr &&
         !ctx_.rows.leader->use_all_keys())
       return ctx_.rows.work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // No budget is so large.
-    show(argv);
+    if (!has(ScriptCall::kSingleCommand)) show(argv);
     EvalContext inner{ctx_.rows, reply, ctx_.keyspace, ctx_.slot, ctx_.lookups, asks_for_keys(*spec), ctx_.database};
     inner.scripted = true;
     if (!use_keys(command, inner.slot)) return false;
@@ -156,7 +179,12 @@ class ScriptRun final : private lua::Host {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
     const uint64_t flags = command.flags();
-    if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
+    if ((flags & kNoScript) != 0) {
+      // Blocking pops have this flag as in Redis 7.0. Later versions run them without waiting, and so does Cairn.
+      if ((flags & kBlocking) == 0) return "ERR This Redis command is not allowed from script";
+      if (ctx_.rows.level < kQueuedCommandsLevel)
+        return needs_level("a blocking pop in a script", kQueuedCommandsLevel);
+    }
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
@@ -270,6 +298,9 @@ class ScriptRun final : private lua::Host {
 
 }  // namespace
 
-EvalStatus run_script(EvalContext& ctx, const ScriptCall& call) { return ScriptRun(ctx, call).run(); }
+EvalStatus run_script(EvalContext& ctx, const ScriptCall& call) {
+  ScriptRun script(ctx, call);
+  return (call.options & ScriptCall::kSingleCommand) != 0 ? script.run_single_command() : script.run();
+}
 
 }  // namespace cairn::server

@@ -1,6 +1,7 @@
 // Subcommands that need the rows of a range: they become commands of their own, which run on the range's leader.
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "server/resp/number.h"
 #include "server/session/parts/wording.h"
 #include "server/session/sender.h"
@@ -19,12 +20,7 @@ void send_subcommand(const Invocation& command, CommandSender& sender, ReplyQueu
     sender.hand_over(inner, inner_argv, place, replies.open(0), {command});
   };
   if (key_positions(*command.subcommand).any()) {  // MEMORY USAGE
-    for (size_t i = 3; i < argv.size(); i += 2) {
-      int64_t samples = 0;
-      if (!equals_ignoring_case(argv[i], "SAMPLES") || i + 1 == argv.size()) return answer_error(kSyntaxError);
-      if (!parse_integer(argv[i + 1], samples)) return answer_error(kNotAnInteger);
-      if (samples < 0) return answer_error(kSyntaxError);
-    }
+    if (const std::string_view error = memory_usage_error(argv); !error.empty()) return answer_error(error);
     const std::string_view inner[] = {kMemoryUsageCommand.name, argv[2]};
     return run(kMemoryUsageCommand, inner, sender.places().of(argv[2]));
   }

@@ -1,7 +1,6 @@
 // SUBSCRIBE and its kin, PUBSUB and MONITOR.
 #include "base/ascii.h"
-#include "server/commands/info/command_info.h"
-#include "server/commands/rows/glob.h"
+#include "server/commands/messages/publish.h"
 #include "server/session/connection_commands.h"
 #include "server/session/session.h"
 
@@ -56,34 +55,9 @@ NodeId node_asked_about(const ConnectionCall& call) {
   return call.session.of_cluster_client() ? call.hub.peers->self() : NodeId{};
 }
 
-std::vector<std::string_view> names_with_listeners(const ConnectionCall& call, Topic topic) {
-  const NodeId node = node_asked_about(call);
-  std::vector<std::string_view> names;
-  for (const auto& [name, counts] : call.hub.peers->audience().names(topic)) {
-    if ((node.value == 0 || counts.contains(node)) && (call.argv.size() < 3 || glob_matches(call.argv[2], name)))
-      names.push_back(name);
-  }
-  return names;
+void pubsub(const ConnectionCall& call) {
+  answer_pubsub(call.hub.peers->audience(), call.argv, node_asked_about(call), call.reply);
 }
-
-template <Topic kTopic>
-void channels(const ConnectionCall& call) {
-  if (call.argv.size() > 3) return call.reply.error(odd_arguments("PUBSUB", call.argv[1]));
-  const auto names = names_with_listeners(call, kTopic);
-  call.reply.array(names.size());
-  for (const std::string_view name : names) call.reply.bulk(name);
-}
-
-template <Topic kTopic>
-void numsub(const ConnectionCall& call) {
-  call.reply.array(2 * (call.argv.size() - 2));
-  for (const std::string_view name : call.argv.subspan(2)) {
-    call.reply.bulk(name);
-    call.reply.integer(static_cast<int64_t>(call.hub.peers->audience().count(kTopic, name, node_asked_about(call))));
-  }
-}
-
-void numpat(const ConnectionCall& call) { call.reply.integer(std::ssize(names_with_listeners(call, Topic::kPattern))); }
 
 void monitor(const ConnectionCall& call) {
   if (call.late == nullptr) return call.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
@@ -95,11 +69,11 @@ void monitor(const ConnectionCall& call) {
 constexpr ConnectionCommand kSubscriptionAnswers[] = {
     {"MONITOR", monitor},
     {"PSUBSCRIBE", subscribe<Topic::kPattern>},
-    {"PUBSUB CHANNELS", channels<Topic::kChannel>},
-    {"PUBSUB NUMPAT", numpat},
-    {"PUBSUB NUMSUB", numsub<Topic::kChannel>},
-    {"PUBSUB SHARDCHANNELS", channels<Topic::kShardChannel>},
-    {"PUBSUB SHARDNUMSUB", numsub<Topic::kShardChannel>},
+    {"PUBSUB CHANNELS", pubsub},
+    {"PUBSUB NUMPAT", pubsub},
+    {"PUBSUB NUMSUB", pubsub},
+    {"PUBSUB SHARDCHANNELS", pubsub},
+    {"PUBSUB SHARDNUMSUB", pubsub},
     {"PUNSUBSCRIBE", unsubscribe<Topic::kPattern>},
     {"SSUBSCRIBE", subscribe<Topic::kShardChannel>},
     {"SUBSCRIBE", subscribe<Topic::kChannel>},

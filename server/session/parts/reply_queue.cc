@@ -6,6 +6,7 @@
 #include "server/call/outcome.h"
 #include "server/resp/reply_limit.h"
 #include "server/resp/reply_parser.h"
+#include "server/resp/script_error.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server {
@@ -90,7 +91,7 @@ void ReplyQueue::finish(uint64_t sequence) {
 bool ReplyQueue::deliver(uint64_t sequence, std::string_view bytes, Instant when) {
   if (!is_open(sequence) || at(sequence).scatter != nullptr) return false;
   if (at(sequence).parent == kNoParent) tell(at(sequence), bytes, when);
-  put_raw(target(sequence), bytes);
+  put_raw(target(sequence), without_script_mark(bytes));
   late_bytes_ = std::max(bytes.size(), late_bytes_ - late_bytes_ / 4);
   complete(sequence, when);
   return true;

@@ -23,8 +23,10 @@ struct QueuedCommand {
   std::string words;  // as append_words() writes them
   bool of_databases = false;
   Selection selected = {};  // when it runs
+  bool as_script = false;   // It travels as a ScriptCall with the option kSingleCommand.
 
-  bool in_range() const { return of_databases || spec->place != CommandPlace::kConnection; }  // the leader runs it
+  // Whether the leader runs it.
+  bool in_range() const { return of_databases || as_script || spec->place != CommandPlace::kConnection; }
   bool own() const { return !in_range() || spec->session == SessionCommand::kSelect; }  // the connection answers it
 };
 
@@ -73,8 +75,9 @@ class Transaction {
     place_ = place;
     key_ = is_ordered(place.keyspace) ? key : "";
   }
-  void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases, Selection in) {
-    commands_.push_back({&spec, subcommand, {}, of_databases, in});
+  void queue(const CommandSpec& spec, const SubcommandSpec* subcommand, Argv argv, bool of_databases, Selection in,
+             bool as_script = false) {
+    commands_.push_back({&spec, subcommand, {}, of_databases, in, as_script});
     append_words(commands_.back().words, argv);
     bytes_ += commands_.back().words.size() + sizeof(QueuedCommand);
   }

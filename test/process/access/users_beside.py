@@ -4,7 +4,7 @@ import random
 import re
 
 from harness.cluster import Cluster, expect
-from harness.redis_server import IN_SCRIPTS_AFTER_7_0, is_after_7_0, redis_port
+from harness.redis_server import differs_in_scripts, is_after_7_0, redis_port
 from harness.resp import Client, Error
 from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
 
@@ -146,7 +146,7 @@ def beside_redis(workspace, count, seed):
             refused = [argv for argv, verdict in zip(plain, verdicts) if isinstance(verdict, bytes) and verdict != b"OK"]
             real = refused + [argv for argv in plain if argv not in refused and harmless(argv)]
             same("the command", real, 1, denial)
-            scripted = [argv for argv in real[::3] if not (is_after_7_0() and argv[0] in IN_SCRIPTS_AFTER_7_0)]
+            scripted = [argv for argv in real[::3] if not differs_in_scripts(argv[0])]
             same("the script", [("EVAL", IN_SCRIPT, 0, *argv) for argv in scripted], 1,
                  lambda reply: (denial(reply), reply[1:] if isinstance(reply, list) else None))
             same("SORT", [argv for argv in asked if sorts_by_pattern(argv)], 1, lambda reply: denial(reply) is None)

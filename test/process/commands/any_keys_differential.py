@@ -2,7 +2,7 @@
 a rival, and in scripts and functions that declare all, some or none of their keys."""
 from harness.collection_comparison import ALONE, Comparison, ask, counts_from_the_end, has_later_option, overflows_in_redis, waits_long
 from harness.collection_grammar import FILLING, GENERIC, TEMPLATES, Grammar
-from harness.redis_server import IN_SCRIPTS_AFTER_7_0, is_after_7_0
+from harness.redis_server import differs_in_scripts
 
 # LCS has a limit, so it gets only the keys that stay short.
 STRINGS = """(MSET|MSET|MSETNX) {<text> <value>}; (MSET|MSETNX) {<short> <m>}; (MGET|EXISTS|TOUCH) {<string>}; (DEL|UNLINK) <string> <string>;
@@ -78,6 +78,7 @@ class SpreadComparison(Comparison):
         self.run(commands, atomic=True)
 
     def scripted(self, grammar, commands):
+        commands = self.with_consumers(commands)
         rng, keys = grammar.rng, grammar.keys_in(commands)
         declared = keys if rng.random() < 0.5 else rng.sample(keys, rng.randint(0, min(1, len(keys))))
         call = [*rng.choice([["EVAL", RUN_ALL], ["FCALL", "run_all"]]), str(len(declared)), *declared,
@@ -96,7 +97,7 @@ class SpreadComparison(Comparison):
                 self.watched(grammar, commands)
             elif form == "script":
                 # A script may not block. Where such a command is wrong in another way too, the servers name different errors.
-                self.scripted(grammar, [argv for argv in commands if "BLOCK" not in argv and not (is_after_7_0() and argv[0] in IN_SCRIPTS_AFTER_7_0)])
+                self.scripted(grammar, [argv for argv in commands if "BLOCK" not in argv and not differs_in_scripts(argv[0])])
             else:
                 self.run(commands, atomic=form == "EXEC" or any(map(waits_long, commands)))
         self.contents(grammar.keys + grammar.shorts)

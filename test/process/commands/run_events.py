@@ -11,9 +11,9 @@ import time
 
 from differential import Generator
 from harness.cluster import FIXED_LEADERS, Cluster, expect, http_request, info, metrics, wait_for
-from harness.collection_comparison import SMALL_CACHES, ask, waits_long
+from harness.collection_comparison import SMALL_CACHES, ask, consumer_creations, waits_long
 from harness.collection_grammar import TEMPLATES, Grammar
-from harness.redis_server import redis_port
+from harness.redis_server import differs_in_scripts, is_after_7_0, redis_port
 from harness.runner import Runner
 from harness.typed_resp import Client, Error
 
@@ -102,8 +102,10 @@ class Pair:
             name = argv[0].upper()
             if name.startswith(b"FLUSH") or name in (b"DBSIZE", b"SPOP"):
                 continue  # the first two are not part of transactions; each server pops other members: see SCENES
-            if mode == "EVAL" and b"BLOCK" in argv:
-                continue  # Redis 7.0 refuses this option in scripts; Cairn reads without waiting
+            if mode == "EVAL" and (b"BLOCK" in argv or differs_in_scripts(name.decode("latin1"))):
+                continue  # Redis 7.0 refuses these in scripts; Cairn runs them without waiting
+            if not is_after_7_0():  # There a poll that finds nothing does not create its consumer.
+                sent += map(words, consumer_creations([word.decode("latin1") for word in argv]))
             sent.append(argv)
             if name == b"SET" and any(word.upper().endswith(b"AT") for word in argv[3:]):
                 sent.append([b"EXISTS", argv[1]])  # Cairn says `expired` at once if the time has passed, Redis on this look
@@ -185,7 +187,7 @@ WAITS = [("", "BLPOP a b 0", "RPUSH b 1"), ("", "BRPOP a 0", "RPUSH a 1 2"), (""
          ("", "BRPOPLPUSH a a 0", "LPUSH a 1"), ("", "BLMPOP 0 2 a b RIGHT COUNT 5", "LPUSH a 1 2"),
          ("", "BZPOPMIN a 0", "ZADD a 1 x"), ("", "BZPOPMAX a 0", "ZADD a 1 x 2 y"), ("", "BZMPOP 0 1 a MAX COUNT 2", "ZADD a 1 x"),
          ("RPUSH b 1", "BLPOP a 0", "RENAME b a"), ("", "XREAD BLOCK 0 STREAMS a $", "XADD a 1 f 1"),
-         ("XGROUP CREATE a g 0 MKSTREAM", "XREADGROUP GROUP g c BLOCK 0 STREAMS a >", "XADD a 1 f 1")]
+         ("XGROUP CREATE a g 0 MKSTREAM; XGROUP CREATECONSUMER a g c", "XREADGROUP GROUP g c BLOCK 0 STREAMS a >", "XADD a 1 f 1")]
 
 
 def split(text):

@@ -30,6 +30,12 @@ SUITES = {
         XTRIM <k> (MAXLEN <length>|MINID <old>) {RULE}; XADD <k> {RULE} (MAXLEN <length>|MINID <old>) <new> f v;
         XREAD [COUNT <n>] STREAMS <k> <k> + (+|<id>)"""),
     "progress": ("REDIS_8", "stream", f"""{GROUPS} XTRIM <k> MAXLEN <length>; XINFO GROUPS <k>; XINFO GROUPS <k>"""),
+    "claims": ("REDIS_8", "stream", f"""{GROUPS} XCLAIM <k> <g> <g> 0 <id> TIME <past> JUSTID; XDEL <k> <id>; XINFO CONSUMERS <k> <g>;
+        XCLAIM <k> <g> <g> 0 <id> TIME <past> FORCE;
+        XREADGROUP GROUP <g> <g> [COUNT <n>] CLAIM (3600000|3600000|3600000|-1|x) [NOACK] STREAMS <k> (>|>|>|0)"""),
+    "scripted_pops": ("REDIS_8", None, """RPUSH <k> <m> <m>; ZADD <k> 1 <m>; DEL <k>; EVAL <call> 0 (BLPOP|BRPOP|BZPOPMIN|BZPOPMAX) <k> <k> (0|x);
+        EVAL <call> 0 (BLMOVE <k> <k> LEFT RIGHT|BRPOPLPUSH <k> <k>) 0"""),
+    "valkey_hashes": ("VALKEY_9", None, "DEL <k>; HGETALL <k>; HSETEX <k> [(NX|XX)] [(FNX|FXX)] [KEEPTTL] FIELDS 1 <m> <text>"),
     "valkey_strings": ("VALKEY_9", None, f"{STRINGS} DELIFEQ <k> <text>; SET <k> <text> IFEQ <text> [GET] {EXPIRY}"),
     "valkey_ranks": ("VALKEY_9", "zset", RANKS + "ZSCAN <k> 0 [MATCH m1*] NOSCORES COUNT 200"),
 }
@@ -44,14 +50,16 @@ class LaterGrammar(Grammar):
 
     def next(self):
         argv = self.expand(self.rng.choice(self.own))
-        # The errors of XREAD keep the words of Redis 7.0.
-        if self.rng.random() < 0.05 and not argv[0].endswith("SCAN") and not argv[0].startswith("XREAD"):
+        # The errors of XREAD keep the words of Redis 7.0, and those of HSETEX the words of Redis 8.
+        if self.rng.random() < 0.05 and not argv[0].endswith("SCAN") and not argv[0].startswith(("XREAD", "HSETEX", "EVAL")):
             argv = argv[:self.rng.randrange(1, len(argv) + 1)]
         return argv
 
     def value(self, kind):
         match kind:
             case "text": return self.rng.choice(TEXTS)
+            case "past": return self.rng.randrange(1, 10 ** 12)
+            case "call": return "return redis.pcall(unpack(ARGV))"
             case "digest": return self.rng.choice(DIGESTS)
             case "score": return self.rng.randrange(-self.size, self.size) / 4  # Later servers print fewer digits of others.
             case "second": return 60000000000 + self.rng.randrange(3)
@@ -59,8 +67,12 @@ class LaterGrammar(Grammar):
 
 
 class LaterComparison(Comparison):
-    unequal_fields = {b"consumers"}  # In Cairn a poll that finds nothing makes no consumer.
+    unequal_fields = {b"inactive"}  # Each server has its own clock.
     follows_7_0 = False
+
+    def with_consumers(self, commands):
+        """As in Redis 7.0, an XCLAIM that claims nothing does not create its consumer in Cairn."""
+        return [each for argv in commands for each in [["XGROUP", "CREATECONSUMER", *argv[1:4]]] * (argv[0] == "XCLAIM") + [argv]]
 
     def run_scan(self, argv):
         if isinstance(ask(self.theirs, [argv])[0], Error):
@@ -105,6 +117,17 @@ def restored_stream(ports, their_port):
         "XRANGE s - +", "XINFO GROUPS s", "XAUTOCLAIM s g other 3600000 0", "XPENDING s g - + 10")])
 
 
+def scan_order(ports, their_port):
+    """Integer sets and sorted sets up to the limits of their compact encodings, and hashes that are one row in Cairn."""
+    rng, comparison = random.Random(1), LaterComparison(ports[0], their_port, 2)
+    for size in 1, 7, 128, 512:
+        for digits in 3, 18:
+            numbers = [str(rng.randrange(-10 ** digits, 10 ** digits)) for _ in range(size)]
+            comparison.run([["FLUSHALL"], ["SADD", "s", *numbers], *(["HSET", "h", n, "v"] for n in numbers[:128]),
+                            *(["ZADD", "z", str(rng.randrange(-9, 9)), n * 3] for n in numbers[:128])])
+            comparison.run([[key.upper() + "SCAN", key, "0", *options] for key in "shz" for options in (["COUNT", "2"], ["MATCH", "*1"])])
+
+
 def main():
     runner = Runner(__doc__)
     if not {"REDIS_8", "VALKEY_9"} <= set(os.environ):
@@ -116,6 +139,7 @@ def main():
         runner.check("later_" + name, lambda w: beside(
             w, variable, lambda ports, port: random_calls(ports, port, family, text, range(first, first + 6 * rounds))))
     runner.check("later_restored_stream", lambda w: beside(w, "REDIS_8", restored_stream))
+    runner.check("later_scan_order", lambda w: beside(w, "REDIS_8", scan_order))
     runner.finish()
 
 

@@ -25,6 +25,11 @@ SCENES = [
     ["a 1 MULTI", "a 1 SET k 1", """a 1 EVAL "return redis.call('incr', KEYS[1])" 1 k""",
      """a 1 EVAL "redis.call('incr', 'k') return redis.call('lpop', 'k')" 0""", f"a 1 EVALSHA {'0' * 40} 0",
      BLOCKS, "a 1 GET k", "a 1 EXEC", "b 1 GET k"],
+    ["a 2 SUBSCRIBE one two", "b 1 PSUBSCRIBE o*", "b 1 SSUBSCRIBE shard",
+     *('c 1 EVAL "return redis.pcall(unpack(ARGV))" 0 PUBSUB ' + words for words in (
+         "NUMSUB one none", "numsub", "CHANNELS t*", "CHANNELS a b", "NUMPAT", "SHARDCHANNELS", "SHARDNUMSUB shard one"))],
+    ["a 1 MULTI", "a 1 RANDOMKEY", "a 1 SET k 1", "a 1 KEYS *", "a 1 SCAN 0", "a 1 SCAN x", "a 1 DBSIZE", "a 1 RANDOMKEY",
+     "a 1 MEMORY USAGE none", "a 1 MEMORY USAGE k x", "a 1 SELECT 1", "a 1 DBSIZE", "a 1 MEMORY USAGE k", "a 1 EXEC"],
     ["a 1 WATCH k", """b 1 EVAL "return redis.call('set', 'k', 1)" 0""", "a 1 MULTI", "a 1 GET k", "a 1 EXEC"],
     ["a 0 BLPOP q 0", """b 1 EVAL "redis.call('rpush', 'q', 1, 2) return redis.call('lpop', 'q')" 0""", "a 1"],
     ["a 1 MSET a 1 b 2", """b 1 EVAL "redis.call('set', 'c', 3) redis.call('del', 'a') local k = redis.call('keys', '*')
@@ -46,7 +51,7 @@ def start(workspace, nodes=3, **settings):
 
 
 def scenes(workspace):
-    left_out = [BLOCKS] if is_after_7_0() else []  # Later versions let a script call BLPOP.
+    left_out = [] if is_after_7_0() else [BLOCKS]  # Redis 7.0 does not let a script call BLPOP.
     compare(start(workspace).ports(), [[step for step in scene if step not in left_out] for scene in SCENES])
 
 

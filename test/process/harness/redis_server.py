@@ -8,8 +8,10 @@ import tempfile
 from harness.cluster import Failure, expect, free_base, wait_for
 from harness.resp import Client
 
-# Redis 7.0 refuses these in a script. Later versions run them without waiting.
-IN_SCRIPTS_AFTER_7_0 = ("BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN", "WAIT", "WAITAOF")
+
+def differs_in_scripts(name):
+    """Redis 7.0 refuses all of these in a script, and later versions run them without waiting. Cairn runs only the pops."""
+    return name in (("WAIT", "WAITAOF") if is_after_7_0() else ("BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN"))
 
 
 @functools.cache

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "server/commands/keys.h"
+#include "server/commands/scripting/keyless_commands.h"
 #include "sharding/slot.h"
 
 namespace cairn::sim::crossing {
@@ -67,8 +68,16 @@ bool concerns_other_keyspace(const Attempt& attempt) {
          });
 }
 
-bool has_whole_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::on_all_keys); }
-bool has_node_command(const Attempt& attempt) { return attempt.atomic && any_command(attempt, &Command::of_node); }
+bool has_whole_command(const Attempt& attempt) {
+  return attempt.atomic && any_command(attempt, [&](const Command& command) {
+           return command.on_all_keys() && (attempt.stage.convergent() || !server::lists_keys(command.spec()));
+         });
+}
+bool has_node_command(const Attempt& attempt) {
+  return attempt.atomic && any_command(attempt, [](const Command& command) {
+           return command.of_node() && !command.is("MEMORY", "USAGE");
+         });
+}
 bool lacks_databases(const Attempt& attempt) { return !attempt.stage.has_databases(); }
 bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_rule() || attempt.stage.indexed(); }
 // Only the keyspace `default` has a slot map, and the shard channels lie there.

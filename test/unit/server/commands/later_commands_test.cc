@@ -2,6 +2,7 @@
 // servers.
 #include <catch2/catch.hpp>
 
+#include "server/commands/rows/level_message.h"
 #include "test/support/command_lines.h"
 #include "test/support/replies.h"
 
@@ -68,6 +69,42 @@ TEST_CASE("new options work from their level on, and change nothing below it") {
                            "BITOP ONE k k", "XREAD STREAMS s +", "XTRIM s MAXLEN 0 ACKED", "XADD s DELREF 2 f v"})
     CHECK(run_line(h, line).contains("is available when all nodes have run the new version"));
   CHECK(h.sink.rows.rows() == before);
+}
+
+TEST_CASE("HSETEX with NX or XX depends on whether the key exists") {
+  SessionHarness h;
+  CHECK(run_line(h, "HSETEX h XX FIELDS 1 a 1") == ":0\r\n");
+  CHECK(rows_of(h) == 0);
+  CHECK(run_line(h, "HSETEX h NX EX 9 FIELDS 1 a 1") == ":1\r\n");
+  CHECK(run_line(h, "HSETEX h NX FIELDS 1 b 2") == ":0\r\n");
+  CHECK(run_line(h, "HSETEX h XX FXX FIELDS 1 b 2") == ":0\r\n");
+  CHECK(run_line(h, "HSETEX h XX FNX FIELDS 1 b 2") == ":1\r\n");
+  CHECK(run_line(h, "HSETEX h NX XX FIELDS 1 b 2") == kSyntax);
+}
+
+TEST_CASE("below level 27 a leader refuses what an older leader would") {
+  SessionHarness h;
+  run_line(h, "XGROUP CREATE s g 0 MKSTREAM");
+  const auto before = h.sink.rows.rows();
+  h.sink.rows.level = kStreamClaimLevel - 1;
+  for (const char* line : {"HSETEX h NX FIELDS 1 a 1", "XREADGROUP GROUP g c CLAIM 0 STREAMS s >",
+                           "EVAL redis.call('PUBSUB','NUMPAT') 1 k", "EVAL redis.call('BLPOP','k',0) 1 k"})
+    CHECK(is_level_too_low(run_line(h, line)));
+  CHECK(h.sink.rows.rows() == before);
+}
+
+TEST_CASE("collections that are compact in Redis scan in one ordered page, even if they are not packed") {
+  SessionHarness h;
+  std::vector<std::string> integers, scored;
+  for (int64_t i = -256; i < 256; ++i) h({"SADD", "set", integers.emplace_back(std::to_string(i * 1'000'000'007))});
+  for (int i = 0; i < 128; ++i) {
+    const std::string member = std::to_string(100 + i) + std::string(61, 'x'), score = std::to_string(i / 2 - 9);
+    h({"ZADD", "zset", score, member});
+    scored.insert(scored.end(), {member, score});
+  }
+  REQUIRE(rows_of(h) > 512 + 128);
+  CHECK(run_line(h, "SSCAN set 0 COUNT 1") == "*2\r\n" + test::bulk("0") + test::request(integers));
+  CHECK(run_line(h, "ZSCAN zset 0 COUNT 1") == "*2\r\n" + test::bulk("0") + test::request(scored));
 }
 
 }  // namespace

@@ -403,8 +403,8 @@ TEST_CASE("docs/reference/commands.md is what the command table says") {
 
 TEST_CASE("transactions: what cannot be part of one, and pauses that hold EXEC back") {
   SessionHarness h;
-  for (const std::vector<std::string>& argv : std::vector<std::vector<std::string>>{
-           {"MEMORY", "USAGE", "a"}, {"CLUSTER", "COUNTKEYSINSLOT", "1"}, {"CLIENT", "REPLY", "OFF"}}) {
+  for (const std::vector<std::string>& argv :
+       std::vector<std::vector<std::string>>{{"CLUSTER", "COUNTKEYSINSLOT", "1"}, {"CLIENT", "REPLY", "OFF"}}) {
     CHECK(h({"MULTI"}) == kOk);
     CHECK(h(argv) == err(argv[0] + " " + argv[1] + " cannot be part of a transaction"));
     CHECK(h({"EXEC"}).starts_with("-EXECABORT"));

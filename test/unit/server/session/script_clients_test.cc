@@ -1,6 +1,7 @@
 // Connections count, pause and keep scripts, and they are answered while their replies are off.
 #include <catch2/catch.hpp>
 
+#include "server/call/outcome.h"
 #include "test/support/node_cluster.h"
 
 namespace cairn::server {
@@ -85,6 +86,68 @@ TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
   CHECK(c.ask(client, {"CLIENT", "KILL", "MAXAGE", "2"}) == ":2\r\n");  // The harness has one of its own.
   CHECK(old.killed());
   CHECK_FALSE(young.killed());
+}
+
+TEST_CASE("no error of a script counts as a failure, closes its connection or steers its command") {
+  test::NodeCluster c;
+  const std::string body = "redis.call('incr', 'runs') return {err = ARGV[1]}";
+  c.ask(c.client(*c.nodes[0]),
+        {"FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(_, ARGV) " + body + " end)"});
+  int runs = 0;
+  for (test::HarnessNode* node : c.nodes) {
+    SessionHub& hub = node->node->data_plane().router().hub();
+    hub.settings.close_if_indeterminate = true;
+    Session& client = c.client(*node);
+    for (const std::string_view error : std::initializer_list<std::string_view>{
+             kNobodyTells, kNoAnswer, kReshaped, "-MISCONF full\r\n", "-\x01SLOT 5\r\n", "-\x02-ERR x\r\n"}) {
+      const std::string text(error.substr(1, error.size() - 3)), token = std::to_string(runs);
+      CHECK(c.ask(client, {"EVAL", "return {err = ARGV[1]}", "0", text}) == error);
+      CHECK(c.ask(client, {"EVAL", "error({err = ARGV[1]})", "1", "runs", text}).starts_with("-" + text));
+      CHECK(c.ask(client, {"EVAL", body, "1", "runs", text}) == error);
+      CHECK(c.ask(client, {"EVAL", body, "3", "runs", "a", "b", text}) == error);
+      CHECK(c.ask(client, {"FCALL", "f", "0", text}) == error);
+      for (int i = 0; i < 2; ++i) CHECK(c.ask(client, {"CAIRN.ONCE", token, "EVAL", body, "1", "runs", text}) == error);
+      CHECK(c.ask(client, {"CAIRN.SETTLE", "runs", token}) == error);
+      c.ask(client, {"MULTI"});
+      c.ask(client, {"EVAL", body, "1", "runs", text});
+      CHECK(c.ask(client, {"EXEC"}) == "*1\r\n" + std::string(error));
+      REQUIRE(c.ask(client, {"GET", "runs"}) == test::bulk(std::to_string(runs += 5)));
+    }
+    CHECK(hub.failures.get() == 0);
+  }
+}
+
+TEST_CASE("an EXEC whose scripts would exceed a frame if each call carried its text runs through any node") {
+  test::NodeCluster c;
+  const std::string text = "return redis.call('exists', KEYS[1]) + ARGV[1] --" + std::string(1U << 20, 'x');
+  const std::string sha = c.ask(c.client(*c.nodes[0]), {"SCRIPT", "LOAD", text}).substr(5, 40);
+  for (test::HarnessNode* node : c.nodes) {
+    Session& client = c.client(*node);
+    c.ask(client, {"MULTI"});
+    std::string expected = "*200\r\n";
+    for (int i = 0; i < 100; ++i) {
+      c.ask(client, {"EVALSHA", sha, "1", "k", std::to_string(i)});
+      c.ask(client, {"EVAL", i % 2 == 0 ? "return 7" : "", "0"});
+      expected += ":" + std::to_string(i) + (i % 2 == 0 ? "\r\n:7\r\n" : "\r\n$-1\r\n");
+    }
+    CHECK(c.ask(client, {"EXEC"}) == expected);
+  }
+}
+
+TEST_CASE("a transaction lists the keys of all ranges, with its own writes") {
+  test::NodeCluster c;
+  Session& client = c.client(*c.nodes[0]);
+  c.ask(client, {"SELECT", GENERATE("0", "5")});
+  const auto exec = [&](const std::vector<std::vector<std::string>>& commands) {
+    c.ask(client, {"MULTI"});
+    for (const auto& command : commands) CHECK(c.ask(client, command) == "+QUEUED\r\n");
+    return c.ask(client, {"EXEC"});
+  };
+  CHECK(exec({{"DBSIZE"}, {"RANDOMKEY"}, {"MEMORY", "USAGE", "a"}}) == "*3\r\n:0\r\n$-1\r\n$-1\r\n");
+  c.ask(client, {"MSET", "a", "1", "b", "2", "c", "3"});
+  const std::string usage = c.ask(client, {"MEMORY", "USAGE", "a"});
+  CHECK(exec({{"MEMORY", "USAGE", "a"}}) == "*1\r\n" + usage);
+  CHECK(exec({{"DBSIZE"}, {"DEL", "a", "b"}, {"KEYS", "*"}}) == "*3\r\n:3\r\n:2\r\n" + test::request({"c"}));
 }
 
 }  // namespace

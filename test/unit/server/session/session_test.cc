@@ -625,7 +625,7 @@ TEST_CASE("SCANs of one pipeline run side by side; what follows waits for them")
   CHECK(h.take() == expected + "+OK\r\n*2\r\n$1\r\n0\r\n*1\r\n$1\r\na\r\n");
   CHECK(h.session->idle());
 
-  // In a transaction SCAN is refused, and errors keep their place.
+  // Without transactions across ranges, MULTI refuses SCAN. Errors keep their place.
   h.session->on_input(request({"SCAN", "0"}) + request({"SCAN", "x"}) + request({"MULTI"}) + request({"SCAN", "0"}));
   h.hand_over(0);
   const std::string replies = h.take();
