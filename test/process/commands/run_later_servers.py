@@ -113,7 +113,9 @@ def restored_stream(ports, their_port):
     expect(bytes(ours("RESTORE", "s", 0, theirs("DUMP", "s"))) == b"OK", "RESTORE")
     inactive = {consumer[1]: consumer[7] for consumer in ours("XINFO", "CONSUMERS", "s", "g")}
     expect(inactive[b"new"] == -1 and inactive[b"c"] >= 0, "inactive: %r" % inactive)
-    LaterComparison(ports[0], their_port, 2).run([line.split() for line in (
+    comparison = LaterComparison(ports[0], their_port, 2)
+    comparison.unequal_fields = {b"consumers"}  # In Cairn a consumer without a name holds what XNACK has given back.
+    comparison.run([line.split() for line in (
         "XRANGE s - +", "XINFO GROUPS s", "XAUTOCLAIM s g other 3600000 0", "XPENDING s g - + 10")])
 
 
