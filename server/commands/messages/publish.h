@@ -1,6 +1,8 @@
 // A message goes through the home of its channel, the leader of one range. That gives all subscribers one order.
 #pragma once
 
+#include <functional>
+
 #include "server/commands/command.h"
 #include "server/commands/rows/notice.h"
 
@@ -15,5 +17,10 @@ Notice message_of(Argv publish);  // Makes the notice of a PUBLISH or SPUBLISH c
 // Brings encoded messages to the range that orders their channel. The reply is the number of receivers of the last one.
 // It may be sent again, because nodes drop a message whose sender and number they have seen.
 extern const CommandSpec kPublishCommand;
+
+// Answers a known subcommand of PUBSUB. It counts the subscribers of all nodes, unless `count` is given. Returns the
+// number of names that it has examined. It may be called on any thread.
+using CountSubscribers = std::function<uint64_t(Topic, std::string_view name)>;
+size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, RespWriter& reply, CountSubscribers count = {});
 
 }  // namespace cairn::server

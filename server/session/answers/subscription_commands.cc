@@ -1,7 +1,8 @@
 // SUBSCRIBE and its kin, PUBSUB and MONITOR.
+#include <functional>
+
 #include "base/ascii.h"
-#include "server/commands/info/command_info.h"
-#include "server/commands/rows/glob.h"
+#include "server/commands/messages/publish.h"
 #include "server/session/connection_commands.h"
 #include "server/session/session.h"
 
@@ -57,37 +58,13 @@ uint64_t subscribers_of(const ConnectionCall& call, Topic topic, std::string_vie
   const auto count_on = [&](NodeId node) { return call.hub.peers->audience().count(topic, name, node); };
   if (!call.session.of_cluster_client()) return count_on({});
   if (topic != Topic::kShardChannel) return count_on(call.hub.peers->self());
-  return call.sink.advertised_here({{}, sharding::key_slot(name)}, call.client.listener_kind(), nullptr) ? count_on({})
-                                                                                                         : 0;
+  const bool is_owner = call.sink.advertised_here({{}, sharding::key_slot(name)}, call.client.listener_kind(), nullptr);
+  return is_owner ? count_on({}) : 0;
 }
 
-std::vector<std::string_view> names_with_listeners(const ConnectionCall& call, Topic topic) {
-  std::vector<std::string_view> names;
-  for (const auto& [name, counts] : call.hub.peers->audience().names(topic)) {
-    if ((call.argv.size() < 3 || glob_matches(call.argv[2], name)) && subscribers_of(call, topic, name) != 0)
-      names.push_back(name);
-  }
-  return names;
+void pubsub(const ConnectionCall& call) {
+  answer_pubsub(call.hub.peers->audience(), call.argv, call.reply, std::bind_front(subscribers_of, std::cref(call)));
 }
-
-template <Topic kTopic>
-void channels(const ConnectionCall& call) {
-  if (call.argv.size() > 3) return call.reply.error(odd_arguments("PUBSUB", call.argv[1]));
-  const auto names = names_with_listeners(call, kTopic);
-  call.reply.array(names.size());
-  for (const std::string_view name : names) call.reply.bulk(name);
-}
-
-template <Topic kTopic>
-void numsub(const ConnectionCall& call) {
-  call.reply.array(2 * (call.argv.size() - 2));
-  for (const std::string_view name : call.argv.subspan(2)) {
-    call.reply.bulk(name);
-    call.reply.integer(static_cast<int64_t>(subscribers_of(call, kTopic, name)));
-  }
-}
-
-void numpat(const ConnectionCall& call) { call.reply.integer(std::ssize(names_with_listeners(call, Topic::kPattern))); }
 
 void monitor(const ConnectionCall& call) {
   if (call.late == nullptr) return call.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
@@ -99,11 +76,11 @@ void monitor(const ConnectionCall& call) {
 constexpr ConnectionCommand kSubscriptionAnswers[] = {
     {"MONITOR", monitor},
     {"PSUBSCRIBE", subscribe<Topic::kPattern>},
-    {"PUBSUB CHANNELS", channels<Topic::kChannel>},
-    {"PUBSUB NUMPAT", numpat},
-    {"PUBSUB NUMSUB", numsub<Topic::kChannel>},
-    {"PUBSUB SHARDCHANNELS", channels<Topic::kShardChannel>},
-    {"PUBSUB SHARDNUMSUB", numsub<Topic::kShardChannel>},
+    {"PUBSUB CHANNELS", pubsub},
+    {"PUBSUB NUMPAT", pubsub},
+    {"PUBSUB NUMSUB", pubsub},
+    {"PUBSUB SHARDCHANNELS", pubsub},
+    {"PUBSUB SHARDNUMSUB", pubsub},
     {"PUNSUBSCRIBE", unsubscribe<Topic::kPattern>},
     {"SSUBSCRIBE", subscribe<Topic::kShardChannel>},
     {"SUBSCRIBE", subscribe<Topic::kChannel>},
