@@ -2,12 +2,24 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 
 #include "server/call/command_sink.h"
 #include "server/session/hub.h"
 #include "server/session/parts/client_state.h"
 
 namespace cairn::server {
+namespace {
+
+std::array<int, 2> major_and_minor(std::string_view version) {
+  std::array<int, 2> numbers{};  // A part that is no number stays 0.
+  const char* end = version.data() + version.size();
+  const char* dot = std::from_chars(version.data(), end, numbers[0]).ptr;
+  if (dot != end) std::from_chars(dot + 1, end, numbers[1]);
+  return numbers;
+}
+
+}  // namespace
 
 bool ClusterClientDetector::asked(std::string_view host, std::string_view library, Instant now, uint64_t map) {
   if (library.empty()) return false;
@@ -58,10 +70,12 @@ void suggest_standalone_mode(const ClientState& client, CommandSink& sink) {
 
 // Every node can deliver every channel, and most libraries silently lose a subscription that the server ends. But these
 // two tie a subscription to the slot's owner: node-redis could no longer unsubscribe, and ioredis would subscribe a
-// second time and get each message twice. Each gets the signal that makes it move to the new owner.
-MovedChannel moved_channel_handling(std::string_view library) {
-  if (library.starts_with("node-redis")) return MovedChannel::kUnsubscribe;
-  return library.starts_with("ioredis") ? MovedChannel::kDisconnect : MovedChannel::kKeep;
+// second time and get each message twice. Each gets the signal that makes it move to the new owner. Older versions
+// of node-redis ignore theirs.
+MovedChannel moved_channel_handling(const ClientState& client) {
+  if (client.library_name.starts_with("node-redis") && major_and_minor(client.library_version) >= std::array{6, 3})
+    return MovedChannel::kUnsubscribe;
+  return client.library_name.starts_with("ioredis") ? MovedChannel::kDisconnect : MovedChannel::kKeep;
 }
 
 void note_map_asked(ClientState& client, CommandSink& sink) {

@@ -23,7 +23,7 @@ void suggest_standalone_mode(const ClientState& client, CommandSink& sink);
 
 // What a cluster client's subscription needs when the slot of its shard channel moves to another node.
 enum class MovedChannel : uint8_t { kKeep, kUnsubscribe, kDisconnect };
-MovedChannel moved_channel_handling(std::string_view library);
+MovedChannel moved_channel_handling(const ClientState& client);
 
 // Notes that the client has asked for the slot map, which marks it as a cluster client.
 void note_map_asked(ClientState& client, CommandSink& sink);

@@ -158,7 +158,7 @@ bool blocks(const CommandSpec& spec, Argv argv);
 bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word);
 
 // These subcommands run on the leader of a range: MEMORY USAGE, CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
-bool runs_in_range(const Invocation& command, const CommandSink& sink);
+bool runs_in_range(const Invocation& command, const ClientState& client, CommandSink& sink);
 void send_subcommand(const Invocation& command, CommandSender& sender, ReplyQueue& replies);
 
 }  // namespace cairn::server

@@ -112,7 +112,7 @@ void Session::push_behind(uint64_t sequence, std::string_view bytes) {
 }
 
 void Session::channel_moved(const std::string& channel) {
-  const MovedChannel handling = moved_channel_handling(client_.library_name);
+  const MovedChannel handling = moved_channel_handling(client_);
   if (handling == MovedChannel::kKeep || sink_.redirect_mode() == RedirectMode::kNever || !of_cluster_client()) return;
   if (handling == MovedChannel::kDisconnect) {
     client_.closing = true;

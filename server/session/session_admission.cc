@@ -338,7 +338,7 @@ void Session::dispatch(const Invocation& command) {
   if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
   if (client_.import != 0 && (spec.flags & kWrite) != 0) return transactions_.send_fenced(command);
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
-  if (command.subcommand != nullptr && runs_in_range(command, sink_))
+  if (command.subcommand != nullptr && runs_in_range(command, client_, sink_))
     return send_subcommand(command, sender_, replies_);
   if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && blocks(spec, argv)) {
     sender_.send_blocking(spec, argv);

@@ -189,7 +189,7 @@ void TransactionCommands::queue(const Invocation& command) {
   }
   // They are answered elsewhere or later, or have no reply that EXEC could give.
   const std::string_view second = subcommand != nullptr ? subcommand->name : "";
-  if ((spec.session == SessionCommand::kClient && second == "REPLY") || runs_in_range(command, sink_)) {
+  if ((spec.session == SessionCommand::kClient && second == "REPLY") || runs_in_range(command, client_, sink_)) {
     return sender_.refuse("ERR " + std::string(spec.name) + " " + std::string(second) +
                           " cannot be part of a transaction");
   }

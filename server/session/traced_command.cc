@@ -18,7 +18,7 @@ std::string_view trace_objection(const Invocation& trace, const ClientState& cli
   const CommandSpec* inner = command.spec;
   const bool is_exec = inner != nullptr && inner->session == SessionCommand::kExec;
   if ((next != nullptr && is_trace(*next)) || (client.transaction.open() && !is_exec)) return kMisplacedTrace;
-  const bool on_key = command.subcommand != nullptr && runs_in_range(command, sink);
+  const bool on_key = command.subcommand != nullptr && runs_in_range(command, client, sink);
   if (inner != nullptr && inner->place == CommandPlace::kConnection && !is_exec && !on_key)
     return "ERR CAIRN.TRACE takes a command on keys, a script, a message or EXEC";
   return {};

@@ -20,7 +20,7 @@ constexpr Duration kAnnouncementDelay = kSecond;
 // Keys are served even if the system range has no majority. So after this time each sentinel chooses a successor by the
 // rule that the leader of the system range would use.
 constexpr Duration kFailoverTimeout = 1500 * kMillisecond;
-constexpr Duration kLongStall = 400 * kMillisecond;  // Other nodes may take a node for dead if it stalls for so long.
+constexpr Duration kLongStall = 400 * kMillisecond;  // A node that stalls for so long may miss a failover.
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
 // operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
@@ -66,21 +66,17 @@ NodeId SentinelMonitor::recorded_master() const {
 SentinelView::Record SentinelMonitor::record_state() const {
   using Record = SentinelView::Record;
   const Instant now = loop_.now();
-  const bool may_be_stale = refreshed_at_ <= lost_contact_at_ || may_have_been_replaced(now);
+  const bool may_be_stale = refreshed_at_ <= lost_contact_at_ || now - last_tick_ > kLongStall;
   if (may_be_stale && state_.directory.nodes().size() > 1) return Record::kStale;
   return last_tick_ - master_seen_at_ > kFailoverTimeout ? Record::kOverdue : Record::kCurrent;
-}
-
-bool SentinelMonitor::may_have_been_replaced(Instant now) const {
-  return recorded_master() == state_.identity.node && now - last_tick_ > kLongStall;
 }
 
 // A former master that returns still finds itself in its own replica of the metadata. If it answered from that, clients
 // would fail over to it and back again. A read that fails counts too, because then no newer record can be had.
 void SentinelMonitor::refresh_record(Instant now) {
   if (state_.first_life && state_.directory.ranges().empty()) {
-    refreshed_at_ = now;  // A new node has no old record.
-  } else if (may_have_been_replaced(now) || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
+    refreshed_at_ = master_seen_at_ = now;  // A new node has no old record.
+  } else if (now - last_tick_ > kLongStall || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
     lost_contact_at_ = master_seen_at_ = now;
   } else if (refreshed_at_ <= lost_contact_at_ && !std::exchange(is_refreshing_, true)) {
     data_plane_.system_rows().learn_keyspaces([this, now](std::string_view) {

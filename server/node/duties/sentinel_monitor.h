@@ -24,7 +24,6 @@ class SentinelMonitor : NodePart {
  private:
   NodeId recorded_master() const;
   SentinelView::Record record_state() const;
-  bool may_have_been_replaced(Instant now) const;
   void refresh_record(Instant now);
   void check_master(Instant now);
   void publish_events();

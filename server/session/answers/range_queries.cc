@@ -9,8 +9,9 @@
 namespace cairn::server {
 
 // CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT of a standalone server are refused like every CLUSTER command.
-bool runs_in_range(const Invocation& command, const CommandSink& sink) {
-  return (command.flags() & kInRange) != 0 && (key_positions(*command.subcommand).any() || !sink.whole());
+bool runs_in_range(const Invocation& command, const ClientState& client, CommandSink& sink) {
+  return (command.flags() & kInRange) != 0 &&
+         (key_positions(*command.subcommand).any() || !sees_standalone(client, sink));
 }
 
 void send_subcommand(const Invocation& command, CommandSender& sender, ReplyQueue& replies) {

@@ -14,16 +14,18 @@ namespace {
 
 using SentinelFields = std::vector<std::pair<std::string_view, std::string>>;
 
-// A node that advertises a wildcard is best reached where this client has reached it. The same holds for other nodes on
-// its machine, one of which may be the master.
+// A node that advertises a wildcard is best reached where this client has reached it. But all sentinels must name the
+// same address for a shared master, so they use that host only if the whole cluster runs on it.
 SentinelView sentinel_view_for(const ConnectionCall& call) {
   SentinelView view = call.hub.sentinel_view ? call.hub.sentinel_view(call.client.listener_kind()) : SentinelView();
   const SentinelNode* self = view.find(view.self);
   const std::string& reached = call.client.local_address;
   if (self == nullptr || !self->host_is_guessed || !reached.contains(':')) return view;
   const std::string own_host = self->host;
+  const auto is_here = [&](const SentinelNode& node) { return node.host_is_guessed && node.host == own_host; };
+  if (view.shared_master.value != 0 && !std::ranges::all_of(view.nodes, is_here)) return view;
   for (SentinelNode& node : view.nodes) {
-    if (!node.host_is_guessed || node.host != own_host) continue;
+    if (!is_here(node)) continue;
     node.host = reached.substr(0, reached.rfind(':'));
     std::erase_if(node.host, [](char c) { return c == '[' || c == ']'; });
   }

@@ -25,9 +25,8 @@ const SentinelNode* SentinelView::find(NodeId id) const {
 }
 
 const SentinelNode* SentinelView::best_candidate() const {
-  const NodeId preferred = shared_master.value != 0 ? shared_master : self;
-  const auto best = std::ranges::min_element(nodes, {}, [preferred](const SentinelNode& node) {
-    return std::tuple(node.state, node.id < preferred, node.id);
+  const auto best = std::ranges::min_element(nodes, {}, [this](const SentinelNode& node) {
+    return std::tuple(node.state, shared_master.value != 0 ? node.id != shared_master : node.id < self, node.id);
   });
   return best != nodes.end() && best->serves() ? &*best : nullptr;
 }

@@ -45,7 +45,9 @@ struct SentinelView {
   Record record = Record::kCurrent;
 
   const SentinelNode* find(NodeId id) const;
-  // Among the nodes of the best state, this is the preferred one, or else the next one by id. Null: no node serves.
+  // Chooses among the nodes of the best state. Null: no node serves. A shared master is succeeded by the lowest id, so
+  // that it does not move ahead of a rolling restart. Without one, this node is succeeded by the next id, so that the
+  // clients of different nodes go to different places.
   const SentinelNode* best_candidate() const;
   // The node that clients should use. Like Redis Sentinel, a node goes on naming a failed shared master until the
   // failover, because clients take every other answer for one. Null: the client should ask another sentinel.

@@ -243,6 +243,9 @@ TEST_CASE("shard subscriptions survive the move of their slot, unless the librar
   std::vector<std::string> words{"SSUBSCRIBE", "news"};
   Session &stays = at_cluster_port(c, old), &reconnects = at_cluster_port(c, old);
   c.ask(follows, {"CLIENT", "SETINFO", "LIB-NAME", "node-redis"});
+  c.ask(follows, {"CLIENT", "SETINFO", "LIB-VER", "6.10.0"});
+  c.ask(stays, {"CLIENT", "SETINFO", "LIB-NAME", GENERATE("node-redis", "go-redis(,go1.24)")});
+  c.ask(stays, {"CLIENT", "SETINFO", "LIB-VER", "5.12.5"});
   c.ask(reconnects, {"CLIENT", "SETINFO", "LIB-NAME", "ioredis"});
   c.ask(reconnects, {"SSUBSCRIBE", "{news}1"});
   c.ask(stays, words);
@@ -280,6 +283,7 @@ TEST_CASE("in standalone mode only the cluster port shows a cluster") {
   CHECK(c.ask(plain, {"CONFIG", "GET", "cluster-enabled"}) == request({"cluster-enabled", "no"}));
   for (const char* subcommand : {"NODES", "SLOTS", "SHARDS", "INFO", "FAILOVER"})
     CHECK(c.ask(plain, {"CLUSTER", subcommand}) == "-ERR This instance has cluster support disabled\r\n");
+  CHECK(c.ask(plain, {"CLUSTER", "COUNTKEYSINSLOT", "1"}).contains("cluster support disabled"));
   CHECK(c.ask(plain, {"READONLY"}) == "+OK\r\n");
   for (int i = 0; i < kKeys; ++i) CHECK(c.ask(plain, {"SET", "key:" + std::to_string(i), "w"}) == "+OK\r\n");
   CHECK(number(c.ask(plain, {"DBSIZE"})) == kKeys);

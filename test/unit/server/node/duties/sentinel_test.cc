@@ -108,6 +108,14 @@ TEST_CASE("the master stays when another node or a single link fails", "[sentine
   CHECK(c.take(failures).contains("slave three:6379 three 6379 @ mymaster one 6379"));
 }
 
+TEST_CASE("a node that has stalled names no master until it has reread the record", "[sentinel]") {
+  Sentinels c;
+  c.h.machine.clock.advance(kSecond / 2);
+  CHECK(c.nodes[1]->node->data_plane().router().hub().sentinel_view({}).master() == nullptr);
+  CHECK(c.masters_during(kSecond) == std::set<std::string>{"one"});
+  CHECK(c.master_of(1) == c.address("one"));
+}
+
 TEST_CASE("sentinels agree on a successor even if the system range cannot record one", "[sentinel]") {
   using State = SentinelNode::State;
   SentinelView view{
@@ -116,7 +124,7 @@ TEST_CASE("sentinels agree on a successor even if the system range cannot record
       .shared_master = NodeId{2}};
   CHECK(view.master()->id == NodeId{2});
   view.record = SentinelView::Record::kOverdue;
-  CHECK(view.master()->id == NodeId{3});
+  CHECK(view.master()->id == NodeId{1});
 }
 
 TEST_CASE("with `self`, every node names itself as the master, and the others as replicas and sentinels",
@@ -215,6 +223,8 @@ TEST_CASE("a wildcard is never named as the address of a node", "[sentinel]") {
   SessionOptions options;
   options.local_address = "[fd00::1]:6379";
   Session session(router.new_session_id(), router, options);
+  CHECK(c.ask(session, {"SENTINEL", "get-master-addr-by-name", "mymaster"}) == c.master_of(1));
+  c.name_themselves();
   CHECK(c.ask(session, {"SENTINEL", "get-master-addr-by-name", "mymaster"}) == c.address("fd00::1"));
   CHECK(c.ask(session, {"SENTINEL", "SENTINELS", "mymaster"}).contains(c.field("ip", "two")));
 }
