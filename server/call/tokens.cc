@@ -59,6 +59,8 @@ std::optional<Token> token_of(std::string_view name, Argv commands, bool bare) {
     const CommandSpec* spec = read_words(command, words) && !words.empty() ? find_command(words[0]) : nullptr;
     if (spec == nullptr) return std::nullopt;
     if (!key) key = first_of_keys(*spec, words);
+    if (const Invocation queued = look_up(words); !key && (queued.flags() & kInRange) != 0)  // MEMORY USAGE
+      for_each_key(key_positions(*queued.subcommand), words, [&](std::string_view name_of_key) { key = name_of_key; });
     fingerprint = add_fingerprint(fingerprint, *spec, words);
   }
   return key ? std::optional(Token{*key, name, fingerprint, bare}) : std::nullopt;

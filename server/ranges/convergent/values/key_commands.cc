@@ -375,7 +375,7 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
   if (is_exec(spec) || &spec == &kWatchCommand) what = "a transaction";
-  if ((spec.flags & kRunsScripts) != 0) what = "a script";
+  if ((spec.flags & kRunsScripts) != 0 && !is_exec(spec)) what = "a script";
   return fmt::format("ERR {} cannot be expressed as a merge, and this keyspace has no single leader", what);
 }
 

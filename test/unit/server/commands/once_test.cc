@@ -167,6 +167,16 @@ TEST_CASE("CAIRN.ONCE gives a reply only in its own protocol") {
   CHECK(h({"ZSCORE", "z", "m"}) == ",1.5\r\n");
 }
 
+TEST_CASE("the key of MEMORY USAGE can be the first key of a transaction with a token") {
+  SessionHarness h;
+  h({"MULTI"});
+  h({"MEMORY", "USAGE", "{k}a"});
+  h({"INCR", "{k}b"});
+  const std::string reply = once(h, "t", {"EXEC"});
+  CHECK(reply == "*2\r\n$-1\r\n:1\r\n");
+  CHECK(h({"CAIRN.SETTLE", "{k}a", "t"}) == reply);
+}
+
 TEST_CASE("CAIRN.ONCE refuses before anything changes") {
   SessionHarness h;
   const std::string keyless = " cannot have a token: it reads or writes no key that it names\r\n";
