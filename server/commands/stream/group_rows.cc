@@ -4,7 +4,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i';
+constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i', kClaimPart = 'r';
 constexpr uint64_t kDeliveriesAtFirst = 256;
 constexpr uint64_t kIndexedInOneStep = 256;
 constexpr uint64_t kPassedCountedMax = 65'536;  // This limit keeps the log entry of a step small.
@@ -111,6 +111,7 @@ void Group::save() {
   if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kButFirst) put_id(value, unindexed_);
   if (indexed_ == Indexed::kButFirst) put_bytes(value, first_consumer_);
   rows_.put(row_, value);
+  if (has_backdated_) rows_.remove(prefix(kClaimPart));
   for (auto& [name, consumer] : loaded_) {
     write_index(name, consumer.pending);
     value.clear();
@@ -187,6 +188,7 @@ void Group::create() {
 
 void Group::destroy() {
   rows_.remove(row_);
+  rows_.remove(prefix(kClaimPart));
   rows_.discard(prefix(kConsumerPart));
   rows_.discard(prefix(kDeliveryPart));
   if (indexed_ != Indexed::kNone) rows_.discard(prefix(kIndexPart));
@@ -281,11 +283,30 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
   const auto see = [&](Delivery delivery) {
     const bool held = !filter.consumer || delivery.consumer == *filter.consumer;
     handled_ += !held && handled_ < kPassedCountedMax;
-    if (held && age_ms(delivery.time_ms) >= filter.idle_ms) found.push_back(std::move(delivery));
+    const bool is_idle = age_ms(delivery.time_ms) >= filter.idle_ms;
+    if (uint64_t* oldest = filter.oldest_skipped_ms; oldest != nullptr && !is_idle)
+      *oldest = std::min(*oldest, delivery.time_ms);
+    if (held && is_idle) found.push_back(std::move(delivery));
     return found.size() < bounded.limit;
   };
   is_complete(std::nullopt) ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
   return found;
+}
+
+ClaimSearch Group::claim_search() {
+  const auto value = rows_.get(prefix(kClaimPart));
+  if (!value) return {};
+  Decoder in(*value);
+  const ClaimSearch search{in.varint(), get_id(in)};
+  if (!in.ok()) rows_.call().refuse(kCorruptRow);
+  return search;
+}
+
+void Group::set_claim_search(const ClaimSearch& search) {
+  std::string value;
+  put_varint(value, search.oldest_ms);
+  put_id(value, search.after);
+  rows_.put(prefix(kClaimPart), value);
 }
 
 void Group::scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
@@ -343,6 +364,7 @@ void Group::release(const Delivery& delivery) {
 
 void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) {
   see_consumer(now.consumer);
+  has_backdated_ = has_backdated_ || age_ms(now.time_ms) != 0;
   if (!before) return add_delivery(now);
   release(*before);
   if (before->consumer != now.consumer) {

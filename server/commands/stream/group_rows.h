@@ -37,6 +37,12 @@ struct Consumer {
   Pending pending;
 };
 
+// What XREADGROUP CLAIM remembers about a large group, because deliveries are indexed by id and not by time.
+struct ClaimSearch {
+  uint64_t oldest_ms = 0;  // No delivery of an existing entry is older, so nothing can be claimed until this is idle.
+  StreamId after = {};     // The next search begins after this id and wraps around, so that no delivery starves.
+};
+
 std::vector<std::string> group_names(Stream& stream);
 
 // One consumer group. From the cluster feature level kPendingIndexesLevel on, a group and each of its consumers have an
@@ -62,8 +68,11 @@ class Group {
     std::optional<std::string_view> consumer = {};
     uint64_t idle_ms = 0;  // Only deliveries that have been idle at least so long pass.
     End from = End::kLow;
+    uint64_t* oldest_skipped_ms = nullptr;  // It is lowered to the time of each delivery that is not idle enough.
   };
   std::vector<Delivery> deliveries(const Filter& filter);
+  ClaimSearch claim_search();
+  void set_claim_search(const ClaimSearch& search);
 
   void create();
   void destroy();  // Deletes the group. No save() is needed.
@@ -110,6 +119,7 @@ class Group {
   uint64_t consumer_count_ = 0;
   Pending pending_;
   bool lowest_gone_ = false;
+  bool has_backdated_ = false;  // A delivery has got an earlier time than now, which outdates the ClaimSearch.
   Indexed indexed_ = Indexed::kNone;
   StreamId unindexed_;
   std::string first_consumer_;                           // It counts with kButFirst, while the group has a consumer.

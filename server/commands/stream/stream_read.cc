@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "server/commands/collection/wait.h"
+#include "server/commands/stream/claimable.h"
 #include "server/commands/stream/group_rows.h"
 #include "server/commands/stream/stream_commands.h"
 
@@ -10,8 +11,6 @@ namespace {
 
 // A poll that finds nothing records that its consumer was seen only this often, because each record is a write.
 constexpr uint64_t kSeenTimeResolutionMs = 3000;
-// Pending entries are indexed by id and not by time. CLAIM chooses the longest idle ones among at least this many.
-constexpr uint64_t kClaimCandidates = 256;
 
 class StreamRead {
  public:
@@ -134,24 +133,7 @@ class StreamRead {
                                 std::span(kNeverDelivered).first(claim_idle_ms_ ? 2 : 0));
   }
 
-  // Returns the longest idle deliveries first. Those whose entries were deleted stay with their consumers, as in Redis.
-  std::vector<Delivery> find_claimable(Stream& stream, Group& group, uint64_t idle_ms) {
-    std::vector<Delivery> found;
-    Group::Filter filter{.low = stream.first_id(), .limit = std::max(limit_, kClaimCandidates), .idle_ms = idle_ms};
-    for (bool more = stream.size() > 0; more && found.size() < limit_ && call_.ok();) {
-      std::vector<Delivery> page = group.deliveries(filter);
-      more = page.size() == filter.limit && page.back().id != kHighestId;
-      if (more) filter.low = page.back().id.next();
-      std::ranges::stable_sort(page, {}, &Delivery::time_ms);
-      for (size_t i = 0; i < page.size() && found.size() < limit_; ++i) {
-        if (stream.fields(page[i].id) || !call_.ok()) found.push_back(std::move(page[i]));
-      }
-    }
-    return found;
-  }
-
-  size_t write_claimed(Stream& stream, Group& group, uint64_t idle_ms) {
-    const std::vector<Delivery> claimed = find_claimable(stream, group, idle_ms);
+  size_t write_claimed(Stream& stream, Group& group, const std::vector<Delivery>& claimed) {
     for (const Delivery& before : claimed) {
       stream.write_entry(before.id, stream.fields(before.id), std::array{group.age_ms(before.time_ms), before.count});
       group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
@@ -159,9 +141,9 @@ class StreamRead {
     return claimed.size();
   }
 
-  void note_empty_poll(Stream& stream, Group& group) {
+  void note_empty_poll(Stream& stream, Group& group, bool must_save) {
     const Consumer* known = group.consumer(consumer_);
-    if (known != nullptr && group.age_ms(known->seen_ms) < kSeenTimeResolutionMs) return;
+    if (!must_save && known != nullptr && group.age_ms(known->seen_ms) < kSeenTimeResolutionMs) return;
     group.see_consumer(consumer_);
     stream.rows.may_keep_meta_row = true;
     save(stream, group);
@@ -169,10 +151,14 @@ class StreamRead {
 
   size_t write_new(Stream& stream) {
     Group group(stream, *group_);
-    const size_t claimed = claim_idle_ms_ ? write_claimed(stream, group, *claim_idle_ms_) : 0;
+    const Claimable found = claim_idle_ms_ ? find_claimable(stream, group, *claim_idle_ms_, limit_) : Claimable();
+    const size_t claimed = write_claimed(stream, group, found.deliveries);
     const std::vector<StreamId> ids = write_after(stream, group.last_id, limit_ - claimed);
-    if (claimed == 0 && ids.empty()) {
-      if (is_poll_) note_empty_poll(stream, group);
+    const bool is_empty = claimed == 0 && ids.empty();
+    if (is_empty && !is_poll_) return 0;
+    if (found.next_search) group.set_claim_search(*found.next_search);
+    if (is_empty) {
+      note_empty_poll(stream, group, found.next_search.has_value());
       return 0;
     }
     for (const StreamId id : ids) {

@@ -253,6 +253,25 @@ TEST_CASE("a poll that finds nothing creates its consumer, and then writes only 
   }
 }
 
+TEST_CASE("CLAIM searches a large group again only when an entry can be idle, and starves none") {
+  SessionHarness h;
+  add_entries(h, 1, 400);
+  run_line(h, "XGROUP CREATE s g 0");
+  run_line(h, "XREADGROUP GROUP g old STREAMS s >");
+  const auto claim = [&] { return run_line(h, "XREADGROUP GROUP g new COUNT 10 CLAIM 500 STREAMS s >"); };
+  CHECK(claim() == "*-1\r\n");
+  const size_t first_read = h.sink.rows.read_bytes;
+  h.sink.rows.now += 499;
+  CHECK(claim() == "*-1\r\n");
+  CHECK(h.sink.rows.read_bytes * 10 < first_read);
+
+  run_line(h, "XCLAIM s g old 0 7 IDLE 900");
+  CHECK(claim().contains(test::bulk("7-0")));
+  h.sink.rows.now += 1;
+  for (int poll = 0; poll < 41; ++poll, h.sink.rows.now += 500) CHECK(claim().contains("*10\r\n"));
+  CHECK(run_line(h, "XPENDING s g - + 1 old") == "*0\r\n");
+}
+
 TEST_CASE("CLAIM returns the longest idle entries before new ones, and passes any number of deleted ones") {
   SessionHarness h;
   add_entries(h, 1, 603);
