@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <iterator>
+#include <ranges>
 
 #include "base/plant.h"  // quorum.h has a planted bug
 #include "consensus/quorum.h"
@@ -199,10 +200,31 @@ class Summary {
       system_leaderless_ = system_leaderless_ || range.id.value == 0;
     } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
-    } else if (whole.size() <= std::max(needed.to_write, needed.to_elect)) {
-      ++out_.at_risk;
-      for (const NodeId node : whole) ++out_.decisive[node];
+    } else {
+      count_decisive(whole, std::max(needed.to_write, needed.to_elect));
     }
+  }
+
+  bool are_linked(NodeId a, NodeId b) const {
+    const auto link = view_.ill_links.find(NetworkDiagnosis::link(a, b));
+    if (link != view_.ill_links.end() && link->second == Ailment::kBroken) return false;
+    return a == b || (find(a)->ailment != Ailment::kBroken && find(b)->ailment != Ailment::kBroken);
+  }
+
+  // Votes and log entries are not relayed. So a range survives a loss only if one of the remaining replicas has links
+  // of its own to a quorum.
+  void count_decisive(const std::vector<NodeId>& whole, size_t quorum) {
+    bool at_risk = whole.size() <= quorum;
+    for (const NodeId lost : whole) {
+      const auto could_lead = [&](NodeId leader) {
+        const auto follows = [&](NodeId node) { return node != lost && (!has_cuts_ || are_linked(leader, node)); };
+        return leader != lost && static_cast<size_t>(std::ranges::count_if(whole, follows)) >= quorum;
+      };
+      if (std::ranges::any_of(whole, could_lead)) continue;
+      at_risk = true;
+      ++out_.decisive[lost];
+    }
+    out_.at_risk += at_risk ? 1 : 0;
   }
 
   // ---- messages ----
@@ -410,7 +432,7 @@ class Summary {
 
   // Only where something is amiss: a cluster that is small by choice has no message about that.
   void tell_next_failure() {
-    if (out_.short_of_copies == 0 || out_.decisive.empty()) return;
+    if ((out_.short_of_copies == 0 && !has_cuts_) || out_.decisive.empty()) return;
     const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
     const ViewedNode* node = find(worst->first);
     if (node == nullptr) return;
@@ -465,6 +487,8 @@ class Summary {
   }
 
   const HealthView& view_;
+  const bool has_cuts_ = std::ranges::count(view_.ill_links | std::views::values, Ailment::kBroken) > 0 ||
+                         std::ranges::count(view_.nodes, Ailment::kBroken, &ViewedNode::ailment) > 0;
   std::vector<Claim> claims_;  // of view_.ranges, in their order
   size_t most_wanted_ = 0;     // of one of the following
   size_t never_made_ = 0;      // ranges with fewer copies than wanted

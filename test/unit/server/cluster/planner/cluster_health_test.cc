@@ -378,3 +378,17 @@ TEST_CASE("failing commands and stalled commits are told although no cause is kn
     CHECK(find(summary, name)->nodes.empty());
   }
 }
+
+TEST_CASE("a node must not fail if the others could form no quorum over their own links") {
+  ReportedCluster three, five(5);
+  three.view.ill_links[{{2}, {3}}] = Ailment::kSlow;
+  CHECK(three.look().survives_a_loss());
+  three.view.ill_links[{{2}, {3}}] = five.view.ill_links[{{2}, {3}}] = Ailment::kBroken;
+  const HealthSummary summary = three.look();
+  CHECK_FALSE(summary.survives_a_loss());
+  CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 7}});
+  CHECK(find(summary, "next_failure") != nullptr);
+  CHECK(five.look().survives_a_loss());
+  five.view.nodes[3].ailment = five.view.nodes[4].ailment = Ailment::kBroken;
+  CHECK_FALSE(five.look().survives_a_loss());
+}
