@@ -100,6 +100,14 @@ foreach(protocol raft sites)
       --only scope=node --only protocol=${protocol} --only idle=no --expect own-status-under-crash-loop)
   endforeach()
 endforeach()
+# What is bad for all nodes alike blames nobody, and moves no leader.
+foreach(condition all-pausing all-jittery all-far-and-full)
+  cairn_lives(${condition} 5 DEEP FLAGS --mode stays --seeds 1..4 --fault ${condition} --expect ${condition})
+endforeach()
+foreach(protocol raft sites)
+  cairn_lives(flapping_node_${protocol} 4 DEEP FLAGS --mode stays --seeds 1..3 --fault flapping --only idle=no
+    --only protocol=${protocol} --expect own-status-under-flapping)
+endforeach()
 cairn_lives(stalled_compactions 4 DEEP FLAGS --mode stays --seeds 1..2 --fault stalled-compactions
   --expect own-status-under-stalled-compactions)
 

@@ -123,6 +123,7 @@ inline std::vector<std::string_view> plants() {
           "heard-is-reached",
           "heartbeats-stand-for-data",
           "late-answers-ignored",
+          "shared-delays-blamed",
           "compaction-lag-ignored",
           "feed-without-mark",
           "feed-split-forgets-queue",

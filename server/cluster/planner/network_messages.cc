@@ -187,10 +187,11 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
       nodes.push_back(node.id);
   }
   if (nodes.empty()) return {};
-  return {{"on_probation", false,
-           fmt::format("other nodes lead the ranges of {}, after slow or broken links", view.names_of(nodes)),
-           "This ends automatically within eleven minutes. If it keeps coming back, check that node's log and network.",
-           nodes}};
+  return {
+      {"on_probation", false,
+       fmt::format("other nodes lead the ranges of {}, after faulty links or repeated absences", view.names_of(nodes)),
+       "This ends automatically within eleven minutes. If it keeps coming back, check that node's log and network.",
+       nodes}};
 }
 
 std::vector<HealthMessage> outcome_messages(const HealthView& view) {

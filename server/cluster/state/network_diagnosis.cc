@@ -134,6 +134,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
+  acquit_healthy_ends();
   for (const Link& link : relieved_links(now, views)) found.links.try_emplace(link, Ailment::kSlow);
   // A narrow link looks well as soon as other ways have its load. So it counts as slow while both its ends are on the
   // probation that it has caused, and commands keep away from it.
@@ -151,6 +152,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   }
   update_probations(now, unfit_to_lead(now, found.living), views, first_probation);
   add_crash_loops(now, views);
+  add_flapping_nodes(now, views, first_probation);
 }
 
 std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(Instant now) const {
@@ -159,6 +161,19 @@ std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(
     return link.second == Ailment::kSlow && now > links_.seen.at(link.first).last + kSlowHolds;
   });
   return links;
+}
+
+// A link whose fault has been traced to a slow end no longer counts against its other end.
+void NetworkDiagnosis::acquit_healthy_ends() {
+  for (const Link& link : links_.confirmed | std::views::keys) {
+    if (of(link.first) != Ailment::kSlow && of(link.second) != Ailment::kSlow) continue;
+    const NodeId end = of(link.first) == Ailment::kSlow ? link.second : link.first;
+    const auto ends_there = [end](const Link& other) { return other.first == end || other.second == end; };
+    const auto probation = probations_.find(end);
+    if (probation != probations_.end() && !probation->second.was_slow &&
+        std::ranges::none_of(links_.seen | std::views::keys, ends_there))
+      probations_.erase(probation);
+  }
 }
 
 // Returns the slow links that would be forgotten now, and have caused no probation. Such a link may look well only
@@ -174,6 +189,10 @@ std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::relieved_links(Instant now
     if (living.contains(link.first) && living.contains(link.second)) relieved.push_back(link);
   }
   return relieved;
+}
+
+bool NetworkDiagnosis::keeps_disappearing(NodeId node) const {
+  return on_probation(node) && lives_.contains(node) && lives_.at(node).probation != 0;
 }
 
 bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const {
@@ -259,6 +278,43 @@ void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkV
     if (life.short_ones >= kShortLivesOfCrashLoop && now < life.short_until) restarting_.insert(node);
   }
   on_probation_.insert(restarting_.begin(), restarting_.end());
+}
+
+// Each absence of a leader costs its clients an election. So a node is on probation if it disappears clearly more often
+// than most others. The probation doubles whenever it has ended before the next absence.
+void NetworkDiagnosis::add_flapping_nodes(Instant now, const std::map<NodeId, LinkView>& views,
+                                          Duration first_probation) {
+  const auto own = views.find(self_);
+  const bool is_alone = own == views.end() || own->second.reaches.empty();  // Then this node is the absent one.
+  const auto are_others_steadier = [&](const Life& life) {
+    const std::vector<NodeId>& others = own->second.reaches;
+    return 2 * std::ranges::count_if(others,
+                                     [&](NodeId other) {
+                                       const auto known = lives_.find(other);
+                                       return known != lives_.end() &&
+                                              2 * (known->second.absences + 1) <= life.absences;
+                                     }) >=
+           std::ssize(others);
+  };
+  for (auto& [node, life] : lives_) {
+    const auto reaches_it = [id = node](const LinkView& view) { return std::ranges::binary_search(view.reaches, id); };
+    const bool reached =
+        (!is_alone && reaches_it(own->second)) || 2 * std::ranges::count_if(views | std::views::values, reaches_it) >=
+                                                      std::ssize(views) - (views.contains(node) ? 1 : 0);
+    const bool was_reached = std::exchange(life.reached, reached);
+    if (now > life.absent_at + life.probation + kRelapseWithin) life.absences = life.probation = 0;
+    // The others ignore a slow node on purpose, when they depose it.
+    if (was_reached && !life.reached && !is_alone && node != self_ && of(node) != Ailment::kSlow) {
+      ++life.absences;
+      if (!are_others_steadier(life)) {
+        life.probation = 0;
+      } else if (now >= life.absent_at + life.probation) {
+        life.probation = std::clamp(2 * life.probation, first_probation, kProbationMax);
+      }
+    }
+    if (!life.reached && !is_alone) life.absent_at = now;
+    if (now < life.absent_at + life.probation) on_probation_.insert(node);
+  }
 }
 
 }  // namespace cairn::server

@@ -46,9 +46,10 @@ class NetworkDiagnosis {
   std::map<Link, Ailment> links_with_symptoms(Instant now) const;
   // Whether the node should lead no range: it is slow or at the end of an ill link, or it was so lately. Each relapse
   // doubles that time, because a weak link often looks well as soon as it carries less. A node that keeps restarting is
-  // on probation too, until one of its lives has lasted.
+  // on probation too, until one of its lives has lasted, and so is one that keeps disappearing.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
   bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
+  bool keeps_disappearing(NodeId node) const;
   // Also true while no update() has judged this new life of the node.
   bool may_keep_restarting(NodeId node, Incarnation life) const;
 
@@ -96,15 +97,21 @@ class NetworkDiagnosis {
     Incarnation incarnation;
     Instant short_until = 0;  // The life is short if it ends before this time. 0: its beginning was not seen.
     uint64_t short_ones = 0;  // So many lives in a row before this one were short.
+    bool reached = false;     // This node reaches it, or half of the others do.
+    uint64_t absences = 0;    // So often it has disappeared, without a healthy minute in between.
+    Instant absent_at = 0;    // When it was last not reached.
+    Duration probation = 0;   // It follows each absence.
   };
 
   void follow_older_probations(const std::map<NodeId, LinkView>& views);
   bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
+  void acquit_healthy_ends();
   std::vector<Link> relieved_links(Instant now, const std::map<NodeId, LinkView>& views) const;
   std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views,
                          Duration first_probation);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
+  void add_flapping_nodes(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
   Lasting<NodeId> nodes_;
   Lasting<Link> links_;

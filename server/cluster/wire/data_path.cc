@@ -8,15 +8,21 @@ namespace cairn::server {
 namespace {
 constexpr Duration kDataSilenceMax = kSecond;  // TCP repeats a lost packet twice within this time.
 constexpr Duration kProbeLateAfter = 400 * kMillisecond;
-constexpr uint64_t kBusyBytesPerMs = 2000;      // A path that moves so much is busy rather than ill.
-constexpr uint64_t kProvingBytes = 64U << 10U;  // So much data does not arrive in small packets alone.
+// TCP moves one window in each round trip, so a distant path carries less without being faulty. A path that moves
+// four packets in that time is busy rather than ill.
+constexpr uint64_t kBusyWindowBytes = 6000;
+constexpr Duration kBusyRoundTripMin = 3 * kMillisecond;
+constexpr uint64_t kSocketBufferBytes = 800'000;  // So much may count as sent, and still wait ahead of a probe.
+constexpr uint64_t kProvingBytes = 64U << 10U;    // So much data does not arrive in small packets alone.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
 constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
 constexpr Duration kSideBlockedAfter = 2 * kSecond;
 constexpr size_t kAwaitedProbesMax = 256;
 
-uint64_t bytes_of(const Traffic& traffic) { return traffic.sent + traffic.received; }
+uint64_t bytes_of(const DataPath::Situation& situation) {
+  return situation.traffic.sent + situation.traffic.received + situation.side_bytes;
+}
 }  // namespace
 
 std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
@@ -58,9 +64,11 @@ void DataPath::judge(const Situation& situation) {
   late_ = false;
   if (awaited_.empty()) return;
   const Awaited& oldest = awaited_.front();
-  const uint64_t moved = bytes_of(situation.traffic) - oldest.bytes;
+  const uint64_t ahead = std::min(oldest.bytes - answered_bytes_, kSocketBufferBytes);
+  const uint64_t moved = std::max(ahead, bytes_of(situation) - oldest.bytes);
+  const uint64_t round_trips = (now - oldest.sent_at) / std::max(situation.distance, kBusyRoundTripMin);
   late_ = now > std::max(oldest.sent_at, excused_at_) + kProbeLateAfter + 2 * situation.distance &&
-          moved < (now - oldest.sent_at) / kMillisecond * kBusyBytesPerMs;
+          moved < round_trips * kBusyWindowBytes;
   if (late_) late_at_ = now;
 }
 
@@ -74,7 +82,7 @@ ProbeFrame DataPath::next_probe(const Situation& situation) {
                       (awaited_.empty() || now >= padded_at_ + kDataSilenceMax);
   if (padded) padded_at_ = now;
   probe_at_ = now + interval;
-  if (awaited_.size() < kAwaitedProbesMax) awaited_.push_back({now, bytes_of(situation.traffic)});
+  if (awaited_.size() < kAwaitedProbesMax) awaited_.push_back({now, bytes_of(situation)});
   return {.sent_at = now, .next_in = interval, .padded = padded};
 }
 
@@ -98,7 +106,10 @@ void DataPath::on_answer(Instant now, const ProbeAnswerFrame& answer) {
     if (answer.sent_at > side.lost_at) side.failed = side.blocked = false;
     return;
   }
-  while (!awaited_.empty() && awaited_.front().sent_at <= answer.sent_at) awaited_.pop_front();
+  while (!awaited_.empty() && awaited_.front().sent_at <= answer.sent_at) {
+    answered_bytes_ = awaited_.front().bytes;
+    awaited_.pop_front();
+  }
   round_trip_ = now - answer.sent_at;
   answered_up_to_ = std::max(answered_up_to_, answer.sent_at);
   wants_padding_ = answer.wants_padding;

@@ -1,8 +1,8 @@
 // Examines the connections that carry data between this node and one peer. Heartbeats have connections and a thread of
 // their own, so they say nothing about these. It sends no frames itself and has no clock.
 //
-// A full queue is no fault. So the path counts as stalled only if no bytes arrive, and as late only if it moves few.
-// Both judgements are suspended while either range loop lags.
+// A full queue is no fault. So the path counts as stalled only if no bytes arrive, and as late only if it moves few
+// in each round trip. Both judgements are suspended while either range loop lags.
 #pragma once
 
 #include <array>
@@ -21,6 +21,7 @@ class DataPath {
   struct Situation {
     Instant now = 0;
     Traffic traffic;               // Of Channel::kData.
+    uint64_t side_bytes = 0;       // The traffic of Channel::kBulk and Channel::kLarge, which share the bandwidth.
     Duration distance = 0;         // The shortest round trip of a heartbeat.
     Duration interval = 0;         // The time between two probes while all is well.
     Duration padded_interval = 0;  // The time between two padded probes while all is well.
@@ -80,6 +81,7 @@ class DataPath {
   // These members describe the probes of this node.
   std::deque<Awaited> awaited_;
   Instant probe_at_ = 0, padded_at_ = 0, excused_at_ = 0, late_at_ = 0, answered_up_to_ = 0;
+  uint64_t answered_bytes_ = 0;  // Awaited::bytes of the last probe that was answered.
   Duration round_trip_ = 0;
   bool wants_padding_ = true;
   bool late_ = false;

@@ -1,46 +1,60 @@
-// Tells a link that keeps being late from one that was late once. It cuts the last four seconds into slots, and counts
-// those in which an answer was late. So one pause counts as two slots, however long it was and however many answers it
-// has held up.
+// Decides when a link is slow: its answers keep being delayed, and clearly more than is usual in this cluster.
+// A *delay* is the part of a round trip that the distance does not explain.
 #pragma once
 
-#include <algorithm>
-#include <bitset>
+#include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "base/types.h"
 
 namespace cairn::server {
 
+// Returns the largest delay that more than half of `count` subjects reach. Those without an entry have no delay.
+Duration delay_of_most(std::vector<Duration> delays, size_t count);
+
+// The recent delays of one link. Time is cut into slots, and only the longest delay of each slot is kept. So one pause
+// counts as two slots at most, however long it was and however many answers it has held up.
 class LateAnswers {
  public:
-  // An answer has just come, or is still awaited, `excess` later than it may be.
-  void note(Instant now, Duration excess) {
-    advance(now);
-    late_.set(0);
-    if (excess >= kSlot) late_.set(1);
-  }
+  static constexpr Duration kHarmless = 100 * kMillisecond;  // Such a delay is never worth a change of leaders.
 
-  // Returns whether the link is slow at this time.
-  bool judge(Instant now) {
-    advance(now);
-    slow_ = late_.count() >= (slow_ ? kSlotsToStay : kSlotsToBegin);
-    return slow_;
-  }
-  bool slow() const { return slow_; }  // The result of the last judge().
+  void note(Instant now, Duration delay);  // An answer has just come.
+  void note_overdue_probe(Instant now);
+
+  // Forgets old slots, and compares the last four seconds with the cluster's UsualDelay.
+  void judge(Instant now, Duration usual);
+  // These are the results of the last judge().
+  bool slow() const { return slow_; }
+  Duration expected() const { return expected_; }  // The longest delay that is either recent or recurring.
 
  private:
-  static constexpr Duration kSlot = 250 * kMillisecond;
-  static constexpr size_t kSlots = 16, kSlotsToBegin = 6, kSlotsToStay = 3;
+  struct Slot {
+    uint64_t number = 0;
+    Duration delay = 0;
+  };
+  void raise(uint64_t number, Duration delay);
 
-  void advance(Instant now) {
-    const uint64_t slot = std::max(now / kSlot, newest_);
-    late_ <<= slot - newest_;
-    newest_ = slot;
-  }
-
-  std::bitset<kSlots> late_;  // Bit 0 is the slot `newest_`.
-  uint64_t newest_ = 0;
+  std::vector<Slot> slots_;  // The longest delay comes first. A healthy link has no slots.
+  Duration expected_ = 0;
   bool slow_ = false;
+};
+
+// The delay that most nodes suffer, and that a change of leaders therefore cannot avoid.
+//
+// Trouble that comes from the load follows the leader, and the links that it has left look healthy again. So a delay
+// that most nodes have reported remains usual while any node reports it. The fault may also be a new one, so this ends
+// after twice the time for which the trouble has been shared, and after ten minutes at most.
+class UsualDelay {
+ public:
+  // `reported` has the Findings::delay of those among the cluster's `nodes` that have one.
+  void update(Instant now, const std::vector<Duration>& reported, size_t nodes);
+  Duration get() const { return usual_; }
+
+ private:
+  Duration usual_ = 0;
+  Instant shared_since_ = 0;  // 0: the present trouble, if there is any, has never been shared by most nodes.
+  Instant holds_until_ = 0;
 };
 
 }  // namespace cairn::server

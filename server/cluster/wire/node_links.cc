@@ -14,10 +14,9 @@ constexpr uint64_t kRoundTripsPromised = 4;  // so that a lease lasts over a lon
 constexpr uint64_t kSmoothing = 8;
 // An answer needs two directions, and perhaps a new connection, so it may take so many times as long as a heartbeat.
 constexpr uint64_t kSilencesForAnswer = 2;
-constexpr Duration kAnswerLateAfter = 100 * kMillisecond;  // Beyond twice the distance.
-constexpr Duration kDistanceMax = 300 * kMillisecond;      // A round trip around the world.
-constexpr uint32_t kRejectionsMin = 3;                     // A process that ends just now hangs up too.
-constexpr Duration kFindingsHold = 500 * kMillisecond;     // Findings end if heartbeats come without them for so long.
+constexpr Duration kDistanceMax = 300 * kMillisecond;   // A round trip around the world.
+constexpr uint32_t kRejectionsMin = 3;                  // A process that ends just now hangs up too.
+constexpr Duration kFindingsHold = 500 * kMillisecond;  // Findings end if heartbeats come without them for so long.
 constexpr Duration kRejectionsHold = 3 * kSecond;
 constexpr Duration kDistanceRemembered = 300 * kSecond;
 constexpr Duration kIntroduceFor = 2 * kSecond;
@@ -184,9 +183,9 @@ void NodeLinks::time_answer(Instant now, Peer& peer, const HeartbeatReplyFrame& 
     peer.distance_since = now;
   }
   shortest = std::min(shortest, round_trip);
-  const Duration allowed = kAnswerLateAfter + 2 * peer.distance();
-  if (round_trip <= allowed) return;
-  peer.lateness.note(now, round_trip - allowed);
+  const Duration delay = round_trip - std::min(round_trip, 2 * peer.distance());
+  peer.lateness.note(now, delay);
+  if (delay <= LateAnswers::kHarmless) return;
   peer.awake_until = std::max(peer.awake_until, now + kIntroduceFor);  // A resting link would give too few samples.
 }
 
@@ -270,8 +269,26 @@ void NodeLinks::judge_way(Instant now, NodeId id, Peer& peer) const {
   if (CAIRN_PLANTED("heartbeats-stand-for-data") || CAIRN_PLANTED("heard-is-reached")) peer.no_data = false;
   if (now >= peer.shunned_until) peer.shunned_until = 0;
   if (now > peer.rejected_at + kRejectionsHold) peer.rejections = 0;
-  if (has(findings_.late, id) && !peer.no_data) peer.lateness.note(now, 0);
-  if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now);
+  if (has(findings_.late, id) && !peer.no_data) peer.lateness.note_overdue_probe(now);
+  if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now, usual_delay_.get());
+}
+
+// A node first suspects itself: it reports its own pauses, and the delays that most of its links have in common.
+void NodeLinks::compare_delays(Instant now, Duration own_pause) {
+  own_lateness_.note(now, own_pause);
+  own_lateness_.judge(now, 0);
+  std::vector<Duration> of_links, of_nodes;
+  size_t links = 0;
+  for (const auto& [id, peer] : peers_) {
+    if (!peer.member) continue;
+    ++links;
+    if (peer.lateness.expected() != 0) of_links.push_back(peer.lateness.expected());
+    if (peer.heard && peer.findings && peer.findings->delay != 0) of_nodes.push_back(peer.findings->delay);
+  }
+  if (of_links.size() == 1) of_links.clear();  // The delay of a single link may be the fault of its other end.
+  own_delay_ = std::max(own_lateness_.expected(), delay_of_most(std::move(of_links), links));
+  if (own_delay_ != 0) of_nodes.push_back(own_delay_);
+  if (!CAIRN_PLANTED("shared-delays-blamed")) usual_delay_.update(now, of_nodes, links + 1);
 }
 
 // Returns when the judgement may change. The time in which this node stands still itself counts against nobody.
@@ -297,6 +314,7 @@ Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool
   // If this loop stood still, peers' heartbeats wait unread in our sockets: that time does not count against them.
   const Duration late = now > tick_at_ + options_.pause_tolerance ? now - tick_at_ : 0;
   if (late < options_.suspicion) own_pauses_.note(now, late);
+  compare_delays(now, late);
   tick_at_ = now >= heartbeat_at_ ? now + heartbeat : heartbeat_at_;
   for (auto& [id, peer] : peers_) {
     if (peer.heard && peer.excused_until > peer.last_heard) peer.excused_until += late;
@@ -319,6 +337,7 @@ bool NodeLinks::rests(Instant now, NodeId id, const Peer& peer) const {
 
 Findings NodeLinks::own_findings() const {
   Findings findings = findings_.told;
+  findings.delay = own_delay_;
   for (const auto& [id, peer] : peers_) {
     if (peer.member && peer.lateness.slow()) findings.slow.push_back(id);
     if (peer.member && peer.heard && !peer.reachable()) findings.unreached.push_back(id);

@@ -171,6 +171,7 @@ class NodeLinks {
   void on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
   static void time_answer(Instant now, Peer& peer, const HeartbeatReplyFrame& frame);
   void judge_way(Instant now, NodeId id, Peer& peer) const;
+  void compare_delays(Instant now, Duration own_pause);
   Findings own_findings() const;
   Duration patience(const Peer& peer) const;
   Instant judge(Instant now, NodeId id, Peer& peer, bool healthy);
@@ -189,6 +190,9 @@ class NodeLinks {
   Instant tick_at_;
   Instant heartbeat_at_ = 0;
   RecentGaps own_pauses_;
+  LateAnswers own_lateness_;  // The delays that the pauses of this node have caused.
+  Duration own_delay_ = 0;    // See Findings::delay.
+  UsualDelay usual_delay_;
   uint64_t sequence_ = 0;
   uint64_t round_ = 0;
   uint32_t rest_rounds_ = 1;

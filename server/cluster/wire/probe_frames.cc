@@ -23,6 +23,7 @@ std::string Findings::encode() const {
     put_varint(out, nodes->size());
     for (const NodeId node : *nodes) put_varint(out, node.value);
   }
+  if (delay != 0) put_varint(out, delay);
   return out;
 }
 
@@ -38,6 +39,7 @@ std::optional<Findings> Findings::decode(std::string_view frame) {
     for (uint64_t left = count(in); left > 0; --left) nodes->push_back(in.number<NodeIdTag>());
     if (!std::ranges::is_sorted(*nodes)) in.fail();
   }
+  if (in.ok() && !in.at_end()) findings.delay = in.varint();
   return in.ok() ? std::optional(std::move(findings)) : std::nullopt;
 }
 

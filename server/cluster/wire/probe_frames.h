@@ -29,6 +29,8 @@ struct Findings {
   std::vector<NodeId> bypassed = {};   // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
   std::vector<NodeId> stalled = {};    // The peers whose heartbeats arrive while their data does not, ascending.
   std::vector<NodeId> unreached = {};  // The peers that the node hears and does not reach, ascending.
+  // What the node has come to expect on most of its links, or from its own pauses: see UsualDelay.
+  Duration delay = 0;
 
   // The findings travel with the heartbeats, because the data channel may be what is ill.
   std::string encode() const;  // FrameKind::kFindings

@@ -44,9 +44,12 @@ void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
   const bool takes_probes = report.heard() && report.findings && !state_.given_up(report.node);
   const Findings& theirs = report.findings ? *report.findings : Findings();
   const uint32_t rounds = state_.rest_rounds();
+  const Traffic bulk = env_.data->traffic(report.node, Channel::kBulk);
+  const Traffic large = env_.data->traffic(report.node, Channel::kLarge);
   const DataPath::Situation situation{
       .now = now,
       .traffic = env_.data->traffic(report.node, Channel::kData),
+      .side_bytes = bulk.sent + bulk.received + large.sent + large.received,
       .distance = report.distance,
       .interval =
           std::min(DataPath::kInterval * rounds * (data_plane_.storage().log_rests() ? 2 : 1), DataPath::kIntervalMax),

@@ -218,6 +218,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     // If all disks are slow, no node is well, and the other ranks decide as usual.
     const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
                       node_.is_slow(self, node) || node_.network.doubts(node) ||
+                      node_.network.keeps_disappearing(node) ||
                       node_.network.may_keep_restarting(node, node_.peer(node).incarnation);
     well |= ails ? 0 : heard & bit_of(range.replicas, node);
   }

@@ -111,11 +111,28 @@ void Demands::always_ok(Window window) {
   }
 }
 
+// Behind full links, replicas do lag and commits do stall. Status may report these effects.
+void Demands::blames_nobody(Window window) {
+  for (const Sample* sample : samples_in(window)) {
+    for (const auto* messages : {&sample->status, &sample->notes}) {
+      for (const server::HealthMessage& message : *messages) {
+        if (message.nodes.empty() || message.name == "replica_lags" || message.name == "replica_halted") continue;
+        return miss("false blame", fmt::format("{} says {}: {}", where(*sample), message.name, message.text));
+      }
+    }
+  }
+}
+
 void Demands::true_status(Window window) {
   not_ok_beside_failures(window);
   for (const Sample* sample : samples_in(window)) blames_no_healthy_node(*sample);
   for (const Fault& fault : faults_.all()) {
     if (!fault.has(FaultKind::kNamed)) continue;
+    // Nobody can know that a link is narrow if it has never had a load, as between two followers.
+    if (fault.has(FaultKind::kNeedsBytes) && fault.other_end &&
+        !cluster_.wires().had_backlog(cluster_.machine(fault.node).address(),
+                                      cluster_.machine(*fault.other_end).address()))
+      continue;
     for (const size_t observer : healthy_nodes()) names(fault, observer, window);
   }
 }

@@ -27,6 +27,7 @@ class Demands {
   // Returns the evidence that healthy nodes were much slower in `window` than in `usual`, or nothing.
   std::string slowness(Window window, Window usual) const;
   void always_ok(Window window);
+  void blames_nobody(Window window);
   void true_status(Window window);
   void true_readiness(Window window);
   void rest(Window window);

@@ -97,6 +97,14 @@ void starve(Injector& in) {
   in.every(500 * kMillisecond, [](const Injector& self) { self.machine().pause(450 * kMillisecond); });
 }
 
+void flap(Injector& in) {
+  const Duration period = in.draw_ms(3500, 5000);
+  in.note("every " + seconds_text(period));
+  const auto disappear = [](const Injector& self) { self.machine().pause(1500 * kMillisecond); };
+  disappear(in);
+  in.every(period, disappear);
+}
+
 void fail_disk(Injector& in, const DiskFaults& faults) {
   in.machine().set_faults(faults);
   in.keep_starting();
@@ -181,6 +189,7 @@ constexpr FaultKind kKinds[] = {
     {"crash-loop", kNode, kNamed | kRestarts, crash_again_and_again},
     {"frozen", kNode, kNamed, [](Injector& in) { in.machine().pause(kForEver); }},
     {"starved", kNode, kNamed, starve},
+    {"flapping", kNode, kNamed | kRestarts, flap},
     {"slow-cpu", kNode, kMild, [](Injector& in) { in.machine().set_slowness(20); }},
 
     {"slow-disk", kNode, kNamed | kNeedsLoad, [](Injector& in) { in.machine().set_disk_slowness(1000); }},

@@ -7,6 +7,7 @@
 
 #include "test/sim/checker_adapter.h"
 #include "test/sim/modes.h"
+#include "test/sim/stays/conditions.h"
 #include "test/sim/stays/demands.h"
 
 namespace cairn::sim::stays {
@@ -28,6 +29,7 @@ constexpr Duration kClientTimeout = 3 * kSecond;
 struct Plan {
   Shape shape;
   Faults faults;
+  const SharedCondition* condition = nullptr;  // With it, there are no faults.
   bool idle = false;
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
@@ -41,6 +43,14 @@ struct Plan {
     shape.protocol = kProtocols[aim.choose(dimensions::kAnyProtocol, random.below(std::size(kProtocols)))];
     shape.resting = options.resting;
     shape.has_feed = seed % 4 == 0 && !is_convergent(shape.protocol);
+    condition = find_shared_condition(options.fault);
+    if (options.fault.empty() && seed % 11 == 0)
+      condition = &all_shared_conditions()[random.below(all_shared_conditions().size())];
+    if (condition != nullptr) {
+      distance = condition->distance;
+      if (condition->bulk_load && !is_convergent(shape.protocol)) want_leaders(random, true);
+      return;
+    }
     if (options.fault.empty() ? !random.chance(0.125) : options.fault != kNoFault) {
       faults = Faults(world.faults, shape.nodes, options.fault, aim);
     } else if (const uint64_t dice = random.below(3); dice == 0) {
@@ -64,11 +74,16 @@ struct Plan {
     if (by_zones) shape.wanted_leaders.push_back((first + random.between(1, shape.nodes - 1)) % shape.nodes);
   }
 
+  bool has_heavy_load() const {
+    return condition != nullptr ? condition->bulk_load : faults.any(FaultKind::kNeedsBytes);
+  }
+
   // A transaction across ranges takes many round trips.
   Duration client_timeout() const { return kClientTimeout + 50 * distance; }
 
   std::string text() const {
     std::string text = fmt::format("{}; {} nodes, {}", faults.text(), shape.nodes, to_string(shape.protocol));
+    if (condition != nullptr) text += fmt::format(", {}", condition->name);
     if (idle) text += ", idle";
     if (!shape.wanted_leaders.empty())
       text += fmt::format(", {} n{}", shape.names_zones ? "leaders in the zone of" : "most clients at",
@@ -117,8 +132,9 @@ class Life {
     await_wanted_leaders();
     const Window before = pass((plan_.idle ? kFallsIdle : kMeasured) + world_.faults.below(kSecond));
     demands_.always_ok(before);
-    plan_.faults.begin(cluster_);
     began_ = world_.now();
+    if (plan_.condition != nullptr) return endure(*plan_.condition);
+    plan_.faults.begin(cluster_);
     pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
     if (plan_.faults.any(FaultKind::kNeedsBytes)) pass(kQueuesFill);
     if (plan_.shape.follows_clients()) pass(3 * kFollowTime);  // A fault changes the shares of the nodes' clients.
@@ -133,6 +149,17 @@ class Life {
     await_replies(served);
     count_situations(judged);
     judge(before, judged, served);
+  }
+
+  void endure(const SharedCondition& condition) {
+    condition.begin(cluster_);
+    const Window judged = pass(3 * kJudged);
+    count_situations(judged);
+    ++report_.faults[std::string(condition.name)];
+    demands_.blames_nobody(judged);
+    demands_.true_readiness(judged);
+    demands_.rest(judged);
+    if (!condition.bulk_load) demands_.no_errors(judged);
   }
 
   // An aimed test names these counters with --expect, so that it cannot pass without having reached its situation.
@@ -246,7 +273,7 @@ class Life {
   Plan plan_;
   Cluster cluster_{world_, plan_.shape};
   Watch watch_{cluster_};
-  Load load_{cluster_, plan_.client_timeout(), plan_.faults.any(FaultKind::kNeedsBytes)};
+  Load load_{cluster_, plan_.client_timeout(), plan_.has_heavy_load()};
   Demands demands_{cluster_, plan_.faults, load_, watch_};
   Instant began_ = 0;
   bool has_wanted_leaders_ = false;  // They were in their place before the fault.
@@ -262,13 +289,15 @@ bool is_fault_name(std::string_view name) {
     return std::ranges::count(all_fault_kinds(), kind, &FaultKind::name) != 0;
   };
   const size_t comma = name.find(',');
-  if (comma == std::string_view::npos) return name == kNoFault || is_kind(name);
+  if (comma == std::string_view::npos)
+    return name == kNoFault || is_kind(name) || find_shared_condition(name) != nullptr;
   return is_kind(name.substr(0, comma)) && is_kind(name.substr(comma + 1));
 }
 
 std::string fault_names() {
   std::string names(kNoFault);
   for (const FaultKind& kind : all_fault_kinds()) names += fmt::format("\n{}", kind.name);
+  for (const SharedCondition& condition : all_shared_conditions()) names += fmt::format("\n{}", condition.name);
   return names;
 }
 

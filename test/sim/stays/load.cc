@@ -32,7 +32,9 @@ Load::Load(Cluster& cluster, Duration timeout, bool heavy)
     for (size_t i = 0; cluster.shape().has_most_clients(node) && i < cluster.size(); ++i)
       add_worker(node, Work::kPlain, 10 * kMillisecond);
     if (has_log_) add_worker(node, Work::kPop, 500 * kMillisecond);
-    if (heavy) add_worker(node, Work::kBytes, 60 * kMillisecond);
+    // A link within a site carries only the writes of its two ends. One client on each would barely make probes late.
+    const int writers = cluster.shape().protocol == consensus::Protocol::kSites ? 3 : 1;
+    for (int i = 0; heavy && i < writers; ++i) add_worker(node, Work::kBytes, writers * 60 * kMillisecond);
     add_worker(node, Work::kLarge, 6 * kSecond);
     add_worker(node, Work::kSystem, 2 * kSecond);
     cluster.machine(node).session_output = [this, &machine = cluster.machine(node)](uint64_t session) {

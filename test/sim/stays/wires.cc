@@ -209,7 +209,8 @@ void Wires::send_packet(const std::string& from, const std::string& to) {
   for (size_t i = 0; i < std::size(kChannels) && !bottleneck.busy; ++i) {
     Connection& c = connection(from, to, kChannels[++bottleneck.turn % std::size(kChannels)]);
     if (!can_move(c)) continue;
-    if (first_backlog_ == 0 && c.queued * kNarrowByteTime > kSecond) first_backlog_ = world_.now();
+    bottleneck.had_backlog = bottleneck.had_backlog || c.queued * kNarrowByteTime > kSecond;
+    if (first_backlog_ == 0 && bottleneck.had_backlog) first_backlog_ = world_.now();
     const uint64_t bytes = std::min(kPacketBytes, c.queued - c.head_sent);
     bottleneck.busy = true;
     world_.after((bytes + kPacketHeaderBytes) * kNarrowByteTime,
@@ -219,6 +220,12 @@ void Wires::send_packet(const std::string& from, const std::string& to) {
                    send_packet(c.from, c.to);
                  });
   }
+}
+
+bool Wires::had_backlog(const std::string& a, const std::string& b) const {
+  return std::ranges::any_of(bottlenecks_, [&](const auto& entry) {
+    return entry.second.had_backlog && (entry.first == std::pair(a, b) || entry.first == std::pair(b, a));
+  });
 }
 
 void Wires::packet_passed(Connection& c, uint64_t bytes) {

@@ -45,6 +45,7 @@ class Wires final : public Carrier {
 
   // When a narrow path has first had more to send than it carries in a second. 0: none has.
   Instant first_backlog() const { return first_backlog_; }
+  bool had_backlog(const std::string& a, const std::string& b) const;  // In either direction between the two.
 
   void send(SimTransport& from, NodeId to, const std::string& address, Channel channel, std::string frame) override;
   uint64_t queued_bytes(const std::string& from, const std::string& to, Channel channel) const override;
@@ -71,6 +72,7 @@ class Wires final : public Carrier {
   // The channels of a narrow direction send one packet each in turn.
   struct Bottleneck {
     bool busy = false;
+    bool had_backlog = false;
     size_t turn = 0;
   };
 

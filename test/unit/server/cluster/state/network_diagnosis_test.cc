@@ -30,6 +30,13 @@ struct DiagnosedCluster {
       diagnosis.follow_briefing(now, {1}, views.size() == count);
     }
   }
+  void lose_for_a_moment(uint64_t absent) {
+    views.erase({absent});
+    for (auto& [id, view] : views) std::erase(view.reaches, NodeId{absent});
+    run(kSecond);
+    heal();
+    run(50 * kMillisecond);
+  }
   bool blames_nobody() const { return diagnosis.ill_nodes().empty() && diagnosis.ill_links().empty(); }
   Duration rest_of_probation(NodeId node) {
     const Instant began = now;
@@ -112,6 +119,17 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
   only_slow_link_to(1);
   CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
   CHECK(cluster.diagnosis.ill_links().empty());
+}
+
+TEST_CASE("the healthy end of a slow link leaves its probation when the other end turns out to be slow") {
+  DiagnosedCluster cluster(3);
+  cluster.views[{2}].slow = {{3}};
+  cluster.run(5 * kSecond);
+  CHECK(cluster.diagnosis.on_probation({2}));
+  cluster.views[{1}].slow = {{3}};
+  cluster.run(kSecond);
+  CHECK_FALSE(cluster.diagnosis.on_probation({2}));
+  CHECK(cluster.diagnosis.on_probation({3}));
 }
 
 TEST_CASE("a slow link stays so for a probation of its ends, however soon a relay relieves it") {
@@ -287,5 +305,35 @@ TEST_CASE("a new life blames a slow link on the only end that was on probation b
     cluster.run(kSecond);
     CHECK(cluster.diagnosis.ill_nodes().empty());
     CHECK(cluster.diagnosis.of({1}, {3}) == Ailment::kSlow);
+  }
+}
+
+TEST_CASE("a node that keeps disappearing is on probation, for as long as it takes to span its absences") {
+  DiagnosedCluster cluster(GENERATE(3, 5));
+  cluster.run(kSecond);
+  for (const Duration expected : {0, 5, 10, 20}) {
+    cluster.lose_for_a_moment(3);
+    CHECK((cluster.rest_of_probation({3}) + kSecond / 2) / kSecond == expected);
+  }
+  for (int i = 0; i < 10; ++i) cluster.lose_for_a_moment(3);
+  CHECK(cluster.rest_of_probation({3}) / kSecond == 39);
+  cluster.run(61 * kSecond);
+  cluster.lose_for_a_moment(3);
+  CHECK_FALSE(cluster.diagnosis.on_probation({3}));
+}
+
+TEST_CASE("absences put nobody on probation if all nodes have them, or if this node is the absent one") {
+  DiagnosedCluster alike(3), absent(3);
+  for (uint64_t turn = 0; turn < 10; ++turn) {
+    alike.run(kSecond);
+    alike.lose_for_a_moment(2 + turn % 2);
+    absent.views = {{NodeId{1}, LinkView()}};
+    absent.run(kSecond);
+    absent.heal();
+    absent.run(kSecond);
+    for (uint64_t id = 1; id <= 3; ++id) {
+      REQUIRE_FALSE(alike.diagnosis.on_probation({id}));
+      REQUIRE_FALSE(absent.diagnosis.on_probation({id}));
+    }
   }
 }

@@ -32,6 +32,7 @@ struct ProbingPair {
   std::vector<ProbeFrame> tick(End& end, const End& peer) const {
     return end.path.tick({.now = now,
                           .traffic = end.traffic,
+                          .distance = distance,
                           .interval = DataPath::kInterval,
                           .padded_interval = 4 * kSecond,
                           .excused = excused,
@@ -52,6 +53,7 @@ struct ProbingPair {
   End one, two;
   std::function<bool(const ProbeFrame&)> passes = [](const ProbeFrame&) { return true; };
   uint64_t other_bytes = 0;  // So many bytes of other frames arrive with each tick.
+  Duration distance = 0;
   bool excused = false;
 };
 
@@ -128,4 +130,25 @@ TEST_CASE("a side channel is blocked only if its connection fails while its prob
   pair.run(16 * kSecond);
   CHECK(pair.one.path.works(Channel::kLarge));
   CHECK_FALSE(pair.one.path.blocked(Channel::kLarge));
+}
+
+TEST_CASE("a distant path that moves some packets in each round trip is busy and not late") {
+  const bool busy = GENERATE(false, true);
+  ProbingPair pair;
+  pair.distance = 70 * kMillisecond;
+  pair.passes = no_probe_passes;
+  pair.other_bytes = busy ? 15'000 : 1000;
+  pair.run(10 * kSecond);
+  CHECK(pair.one.path.late() == !busy);
+}
+
+TEST_CASE("a probe is given the time to pass the bytes that the socket has taken before it") {
+  ProbingPair pair;
+  pair.distance = 70 * kMillisecond;
+  pair.passes = no_probe_passes;
+  pair.one.traffic.sent += 500'000;
+  pair.run(2 * kSecond);
+  CHECK_FALSE(pair.one.path.late());
+  pair.run(6 * kSecond);
+  CHECK(pair.one.path.late());
 }

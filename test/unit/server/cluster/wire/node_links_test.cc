@@ -153,3 +153,15 @@ TEST_CASE("a peer is slow if it keeps pausing, and not for one long pause") {
   pair.run(4 * kSecond);
   CHECK_FALSE(pair.one.last.slow);
 }
+
+TEST_CASE("a node that keeps pausing itself does not find a peer slow for the same pauses") {
+  LinkPair pair;
+  for (int i = 0; i < 40; ++i) {
+    LinkEnd& pausing = i % 5 == 0 ? pair.one : pair.two;
+    pausing.runs = false;
+    pair.run(150 * kMillisecond);
+    pausing.runs = true;
+    pair.run(150 * kMillisecond);
+    REQUIRE_FALSE(pair.one.last.slow);
+  }
+}

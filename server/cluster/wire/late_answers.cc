@@ -1,0 +1,63 @@
+#include "server/cluster/wire/late_answers.h"
+
+#include <algorithm>
+#include <functional>
+
+#include "base/assert.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kClearlyWorse = 2;  // The factor between two delays.
+constexpr Duration kDelaySlot = 250 * kMillisecond;
+constexpr uint64_t kSlotsJudged = 16, kSlotsRemembered = 80;
+constexpr size_t kSlotsToBegin = 6, kSlotsToStay = 3, kSlotsToRecur = 3;
+// The wait of a probe grows with the queue, so its length says nothing about the link.
+constexpr Duration kOverdueProbeDelay = kSecond;
+constexpr Duration kUsualDelayHoldsMax = 600 * kSecond;
+}  // namespace
+
+Duration delay_of_most(std::vector<Duration> delays, size_t count) {
+  CAIRN_ASSERT(delays.size() <= count);
+  std::ranges::sort(delays, std::greater());
+  return count / 2 < delays.size() ? delays[count / 2] : 0;
+}
+
+void LateAnswers::note(Instant now, Duration delay) {
+  raise(now / kDelaySlot, delay);
+  if (delay > kDelaySlot) raise(now / kDelaySlot - 1, delay - kDelaySlot);
+}
+
+void LateAnswers::note_overdue_probe(Instant now) { raise(now / kDelaySlot, kOverdueProbeDelay); }
+
+void LateAnswers::raise(uint64_t number, Duration delay) {
+  if (kClearlyWorse * delay <= kHarmless) return;
+  auto slot = std::ranges::find(slots_, number, &Slot::number);
+  if (slot == slots_.end()) slot = slots_.insert(slot, {number, 0});
+  if (delay <= slot->delay) return;
+  slot->delay = delay;
+  std::ranges::sort(slots_, std::greater(), &Slot::delay);
+}
+
+void LateAnswers::judge(Instant now, Duration usual) {
+  const uint64_t newest = now / kDelaySlot;
+  std::erase_if(slots_, [&](const Slot& slot) { return slot.number + kSlotsRemembered <= newest; });
+  expected_ = slots_.size() >= kSlotsToRecur ? slots_[kSlotsToRecur - 1].delay : 0;
+  size_t late = 0;
+  for (const Slot& slot : slots_) {
+    if (slot.number + kSlotsJudged <= newest) continue;
+    expected_ = std::max(expected_, slot.delay);
+    late += slot.delay > std::max(kHarmless, kClearlyWorse * usual) ? 1 : 0;
+  }
+  slow_ = late >= (slow_ ? kSlotsToStay : kSlotsToBegin);
+}
+
+void UsualDelay::update(Instant now, const std::vector<Duration>& reported, size_t nodes) {
+  const Duration shared = delay_of_most(reported, nodes), worst = reported.empty() ? 0 : std::ranges::max(reported);
+  usual_ = std::max(shared, now < holds_until_ ? std::min(usual_, worst) : 0);
+  if (worst <= LateAnswers::kHarmless) shared_since_ = 0;
+  if (shared <= LateAnswers::kHarmless || kClearlyWorse * shared < usual_) return;
+  if (shared_since_ == 0) shared_since_ = now;
+  holds_until_ = now + std::min(2 * (now - shared_since_), kUsualDelayHoldsMax);
+}
+
+}  // namespace cairn::server

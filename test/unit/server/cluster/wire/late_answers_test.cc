@@ -1,0 +1,69 @@
+// A link is slow only if it is clearly worse than what most nodes suffer.
+#include "server/cluster/wire/late_answers.h"
+
+#include <catch2/catch.hpp>
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+// Three nodes report their delays.
+struct DelayReports {
+  void run(Duration time, const std::vector<Duration>& reported) {
+    for (const Instant end = now + time; now < end; now += 100 * kMillisecond) usual.update(now, reported, 3);
+  }
+  uint64_t seconds_until_one_node_stands_out() {
+    const Instant began = now;
+    while (usual.get() != 0) run(100 * kMillisecond, {kSecond});
+    return (now - began) / kSecond;
+  }
+
+  Instant now = kSecond;
+  UsualDelay usual;
+};
+
+}  // namespace
+
+TEST_CASE("a link is slow only if its delays are harmful and more than twice the usual one") {
+  const auto [delay_ms, usual_ms, slow] =
+      GENERATE(table<uint64_t, uint64_t, bool>({{90, 0, false}, {150, 0, true}, {150, 80, false}, {450, 150, true}}));
+  LateAnswers link;
+  for (Instant now = kSecond; now < 3 * kSecond; now += 100 * kMillisecond) {
+    link.note(now, delay_ms * kMillisecond);
+    link.judge(now, usual_ms * kMillisecond);
+  }
+  CHECK(link.slow() == slow);
+}
+
+TEST_CASE("a single delay is expected again for four seconds, and a recurring one for twenty") {
+  const uint64_t times = GENERATE(1, 3);
+  constexpr Duration kDelay = 200 * kMillisecond;
+  LateAnswers link;
+  for (uint64_t second = 1; second <= times; ++second) link.note(second * kSecond, kDelay);
+  link.judge(4 * kSecond, 0);
+  CHECK(link.expected() == kDelay);
+  link.judge(10 * kSecond, 0);
+  CHECK(link.expected() == (times == 1 ? 0 : kDelay));
+  link.judge(21 * kSecond, 0);
+  CHECK(link.expected() == 0);
+}
+
+TEST_CASE("a delay is usual only if most nodes report it, and not after it has ended") {
+  DelayReports reports;
+  reports.run(60 * kSecond, {kSecond});
+  CHECK(reports.usual.get() == 0);
+  reports.run(60 * kSecond, {kSecond, 150 * kMillisecond});
+  CHECK(reports.usual.get() == 150 * kMillisecond);
+  reports.run(kSecond, {});
+  reports.run(kSecond, {kSecond});
+  CHECK(reports.usual.get() == 0);
+}
+
+TEST_CASE("trouble that follows the leader is blamed on it ever more rarely") {
+  DelayReports reports;
+  for (const uint64_t expected : {39, 159, 518, 600}) {
+    reports.run(20 * kSecond, {kSecond, kSecond});  // The former leader still remembers its delays.
+    CHECK(reports.seconds_until_one_node_stands_out() == expected);
+  }
+}
