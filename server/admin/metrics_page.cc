@@ -19,6 +19,7 @@
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
 #include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
@@ -33,7 +34,7 @@ void add_node(MetricsText& page, const AdminSources& s) {
   const NodeAdmin& node = *s.node;
   page.gauge("cairn_build_info", "Version of this binary.", 1, fmt::format("version=\"{}\"", kVersion));
   page.gauge("cairn_uptime_seconds", "Time since this process started.", number(node.now() - s.started) * 1e-9);
-  page.gauge("cairn_node_ready", "1 if /readyz answers 200.", node.ready(nullptr) ? 1 : 0);
+  page.gauge("cairn_node_ready", "1 if /readyz answers 200.", node.readiness().obstacle().empty() ? 1 : 0);
   page.gauge("cairn_node_id", "Id of this node.", number(node.identity().node.value));
   page.gauge("cairn_node_incarnation", "Times this node has been started.", number(node.identity().incarnation.value));
   size_t reachable = 0;

@@ -6,6 +6,7 @@
 #include "server/net/peer_transport.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
+#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 namespace {
@@ -66,8 +67,11 @@ void CertificateWatch::note_trial(NodeId id, const Result<std::string>& refusal)
 
 TlsFindings CertificateWatch::findings() const {
   TlsFindings found{.of_clients = for_clients_};
+  if (tls_.has_expired(TlsUse::kPeer)) return found;  // That explains all refusals, and has a message of its own.
   for (const auto& [id, peer] : peers_) {
-    if (!peer.refusal.empty()) found.of_peers.push_back(text_of_refusal(id, peer.refusal));
+    if (peer.refusal.empty()) continue;
+    auto& list = peer.refusal.contains(kHasExpiredOn) ? found.of_expired_peers : found.of_peers;
+    list.push_back(text_of_refusal(id, peer.refusal));
   }
   return found;
 }

@@ -43,7 +43,8 @@ void Credentials::keep_looking() {
 
 void Credentials::report_to(NodeAdmin& node) const {
   const bool ends = std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon);
-  node.set_tls({tls_.settings().peer_step, ends || !watch_.findings().of_peers.empty() || !tls_.faults().empty()});
+  node.set_tls({tls_.settings().peer_step, ends || !watch_.findings().of_peers.empty() || !tls_.faults().empty(),
+                tls_.has_expired(TlsUse::kClient)});
 }
 
 std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls) {

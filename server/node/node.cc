@@ -35,11 +35,11 @@ void Node::tick() {
   ticked_ = true;
   next_session_ = full_session_id(state_.identity.node, next_session_);
   if (auto news = state_.time.tick(state_.directory.nodes().size(), env_.clock->wall_ms(), now))
-    clock_news_ = std::move(news);
-  if (clock_news_ && now >= clock_news_at_) {
-    loop_.note(LogLevel::kWarn, *clock_news_);
-    clock_news_.reset();
-    clock_news_at_ = now + kClockNewsPause;
+    clock_news_.text = std::move(news);
+  if (clock_news_.text && now >= clock_news_.log_at) {
+    loop_.note(LogLevel::kWarn, *clock_news_.text);
+    clock_news_.text.reset();
+    clock_news_.log_at = now + kClockNewsPause;
   }
   disk_.tick(now);
   data_plane_.tick(now);
@@ -54,6 +54,7 @@ void Node::tick() {
   leaderships_.hand_back();
   data_plane_.repairs().tick();
   health_.tick(now);
+  readiness_.tick(now);
   scrubs_.tick();
   memory_.tick();
   sentinel_.tick();

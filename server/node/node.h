@@ -25,6 +25,7 @@
 #include "server/node/duties/path_prober.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/duties/range_stats_reporter.h"
+#include "server/node/duties/readiness_check.h"
 #include "server/node/duties/scrub_scheduler.h"
 #include "server/node/duties/sentinel_monitor.h"
 #include "server/node/membership/bootstrap_check.h"
@@ -85,11 +86,10 @@ class Node final : private DataPlaneHost {
     return data_plane_.admission().has_room();
   }  // False: writes are refused because the disk is full
   const DiskKeeper& disk() const { return disk_; }
-  // 200 of /readyz: group 0 is known, the ranges exist, and every local one has its replica and has a way to a leader.
-  // A node whose cluster waits for its initial nodes is not ready: it could serve nothing. Nor is one that is slow or
-  // cut off. `why` (may be null) gets what is missing.
+  const ReadinessCheck& readiness() const { return readiness_; }
+  // Whether /readyz answers 200: see ReadinessCheck. `why` (may be null) gets what is missing.
   bool ready(std::string* why) const;
-  // Stronger, for the demo: group 0 has all its voters too.
+  // For the status: every local range has a leader, and group 0 has all its voters. Certificates do not count here.
   bool cluster_ready(std::string* why) const;
 
   // Requires: only settings that may change in a running node differ.
@@ -140,6 +140,7 @@ class Node final : private DataPlaneHost {
   NetworkMonitor network_{part_, links_};
   OutcomeMonitor outcomes_{part_};
   NodeHealthMonitor health_{part_};
+  ReadinessCheck readiness_{part_, health_};
   RangeStatsReporter reports_{part_, health_};
   PlannerDriver planner_{part_, health_, reports_};
   LeadershipTransfers leaderships_{part_, health_};
@@ -157,8 +158,11 @@ class Node final : private DataPlaneHost {
   std::set<std::string, std::less<>> rows_since_load_;  // rows applied while the directory is being loaded
   std::map<NodeId, uint64_t> reachable_since_ms_;       // since 1970
   uint64_t next_session_ = 1;
-  std::optional<std::string> clock_news_;  // The log gets it at `clock_news_at_`.
-  Instant clock_news_at_ = 0;
+  struct ClockNews {
+    std::optional<std::string> text;
+    Instant log_at = 0;
+  };
+  ClockNews clock_news_;
 };
 
 }  // namespace cairn::server

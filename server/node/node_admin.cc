@@ -29,7 +29,7 @@ Instant NodeAdmin::now() const { return loop_.now(); }
 uint64_t NodeAdmin::wall_ms() const { return env_.clock->wall_ms(); }
 const Identity& NodeAdmin::identity() const { return state_.identity; }
 const Directory& NodeAdmin::directory() const { return state_.directory; }
-bool NodeAdmin::ready(std::string* why) const { return node_.ready(why); }
+const ReadinessCheck& NodeAdmin::readiness() const { return node_.readiness(); }
 bool NodeAdmin::cluster_ready(std::string* why) const { return node_.cluster_ready(why); }
 const HealthSummary& NodeAdmin::health() const { return health_.summary(); }
 std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }

@@ -29,6 +29,7 @@ class AdminCommandRunner;
 class Node;
 class PlannerDriver;
 class RangeStatsReporter;
+class ReadinessCheck;
 class ScrubScheduler;
 class TimeSeriesCommandRunner;
 class QuorumLossRecovery;
@@ -98,7 +99,7 @@ class NodeAdmin : NodePart {
   const Identity& identity() const;
   uint32_t level() const;  // The cluster level, which says which data formats all nodes understand.
   const Directory& directory() const;
-  bool ready(std::string* why) const;  // See Node::ready().
+  const ReadinessCheck& readiness() const;
   bool cluster_ready(std::string* why) const;
   const HealthSummary& health() const;
   std::vector<PeerView> peers() const;  // All members, including this node.

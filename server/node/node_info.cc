@@ -61,47 +61,12 @@ bool missing(std::string* why, std::string text) {
 }  // namespace
 
 bool Node::ready(std::string* why) const {
-  if (state_.draining) return missing(why, "draining");
-  if (state_.identity.node.value == 0) return missing(why, "not joined yet");
-  if (!state_.directory_loaded || !state_.directory.cluster())
-    return missing(why, "the system range is not loaded yet");
-  if (state_.directory.foreign()) return missing(why, "the nodes of this copy have not found each other yet");
-  if (state_.directory.ranges().empty()) return missing(why, "the ranges are not created yet");
-  for (const auto& [id, range] : state_.directory.ranges()) {
-    for (const auto& [node, replica] : range.members) {
-      if (node == state_.identity.node && range.is_first() && !replicas().contains(id)) {
-        return missing(why, fmt::format("range {} has no replica here yet", id.value));
-      }
-    }
-  }
-  if (const Ailment ailment = state_.network.of(state_.identity.node); ailment != Ailment::kNone) {
-    return missing(why, ailment == Ailment::kSlow ? "this node keeps answering the others late"
-                                                  : "this node is cut off from most others");
-  }
-  size_t leaderless = 0;
-  // A leader may be behind a broken link. Then the commands reach it through another node.
-  const auto is_relayed_to = [this](const consensus::Member& voter) {
-    return state_.network.of(state_.identity.node, voter.node) != Ailment::kNone;
-  };
-  for (const auto& [id, replica] : replicas()) {
-    if (state_.reaches(replica->core().leader()) || !data_plane().ranges().established(*replica)) continue;
-    leaderless += std::ranges::none_of(replica->core().configuration().voters, is_relayed_to) ? 1 : 0;
-  }
-  if (leaderless == 0) return true;
-  if (why == nullptr) return false;
-  *why = fmt::format("{} of the {} ranges here {} no leader", leaderless, replicas().size(),
-                     leaderless == 1 ? "knows" : "know");
-  const char* before = "; no answer comes from ";
-  for (const PeerView& peer : peers()) {
-    if (peer.reachable) continue;
-    *why += fmt::format("{}node {} ({})", std::exchange(before, ", "), peer.record.id.value,
-                        peer.record.addresses.any_client());
-  }
-  return false;
+  std::string obstacle = readiness_.obstacle();
+  return obstacle.empty() || missing(why, std::move(obstacle));
 }
 
 bool Node::cluster_ready(std::string* why) const {
-  if (!ready(why)) return false;
+  if (std::string text = readiness_.obstacle_to_any_range(); !text.empty()) return missing(why, std::move(text));
   const auto configuration = data_plane_.system_replica()->core().status().configuration;
   const auto staying =
       std::ranges::count_if(state_.directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
@@ -126,7 +91,7 @@ Topology Node::topology() const {
   topology.epoch = state_.directory.slot_map().version;
   topology.self = state_.identity.node;
   topology.cluster_mode = !state_.directory.whole();
-  topology.ok = ready(nullptr) && health_.summary().leaderless == 0;
+  topology.ok = readiness_.obstacle_to_any_range().empty() && health_.summary().leaderless == 0;
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto owns = [id = id](const sharding::SlotOwner& slots) { return slots.owner == id; };
     const sharding::SlotMap& map = state_.directory.slot_map();

@@ -158,6 +158,12 @@ std::vector<TlsExpiry> NodeTls::expiries() const {
   return all;
 }
 
+bool NodeTls::has_expired(TlsUse use) const {
+  const auto used = context(use);
+  const auto ends = used ? used->certificate_ends() : std::nullopt;
+  return ends && *ends <= now();
+}
+
 std::vector<std::string> NodeTls::faults() const {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> all;

@@ -45,6 +45,7 @@ std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries);
 // For people: why the certificates in use will fail with the next connection.
 struct TlsFindings {
   std::vector<std::string> of_peers = {}, of_clients = {};
+  std::vector<std::string> of_expired_peers = {};  // These refusals are the fault of the peer alone.
 };
 
 struct TlsMetrics {
@@ -71,6 +72,7 @@ class NodeTls {
   std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain
   config::TlsSettings settings() const;
   std::vector<TlsExpiry> expiries() const;
+  bool has_expired(TlsUse use) const;       // Whether the node's own certificate for this kind of connection has.
   std::vector<std::string> faults() const;  // why files on disk are not those in use
   TlsMetrics& metrics() const { return metrics_; }
 

@@ -19,7 +19,7 @@ std::string verification_fault(int error, X509& certificate) {
   const CertificateFacts facts = facts_of(certificate);
   const std::string whose = fmt::format("its certificate ({})", facts.subject);
   switch (error) {
-    case X509_V_ERR_CERT_HAS_EXPIRED: return fmt::format("{} has expired on {}", whose, utc_text(facts.ends));
+    case X509_V_ERR_CERT_HAS_EXPIRED: return fmt::format("{}{}{}", whose, kHasExpiredOn, utc_text(facts.ends));
     case X509_V_ERR_CERT_NOT_YET_VALID: return fmt::format("{} is not valid before {}", whose, utc_text(facts.begins));
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:

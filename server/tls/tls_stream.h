@@ -21,6 +21,7 @@ inline constexpr size_t kTlsRecordBytes = 16 * 1024;
 // The text of a failed handshake contains one of these if that is its cause.
 inline constexpr std::string_view kForeignAuthority = "is from an unknown CA";
 inline constexpr std::string_view kSpeaksNoTls = "it does not speak TLS";
+inline constexpr std::string_view kHasExpiredOn = " has expired on ";
 
 // Thread safety: one thread at a time.
 class TlsStream {

@@ -102,6 +102,10 @@ void add_tls_findings(json& warnings, json& notes, const TlsFindings& findings) 
         "certificate_refused", false, text,
         "Restart neither node yet. Give all nodes every CA that is in use, or put the earlier certificate back."));
   }
+  for (const std::string& text : findings.of_expired_peers) {
+    warnings.push_back(
+        message("certificate_refused", false, text, "Restart neither node yet. Renew the certificate of that node."));
+  }
   for (const std::string& text : findings.of_clients)
     notes.push_back(status_note("certificate_unfit", text, "Replace it; the node loads the new one within 10 s."));
 }

@@ -10,6 +10,7 @@
 #include "server/admin/loop_watchdog.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/wire/node_links.h"
+#include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 #include "server/runtime/event_loop.h"
@@ -114,11 +115,9 @@ Handler readiness_handler(const AdminSources& s) {
     check = std::make_shared<CatchUpCheck>(source, kProbeClock, *s.range_executor);
   }
   return [&s, check](const CallPointer& call, const AdminDone& done) {
-    if (!has_probe_option(*call, "caught_up")) {
-      std::string why;
-      return done(probe_reply(s.node->ready(&why) ? "" : why));
-    }
+    if (!has_probe_option(*call, "caught_up")) return done(probe_reply(s.node->readiness().obstacle()));
     if (s.stopping && s.stopping()) return done(probe_reply("the node is stopping"));
+    if (const std::string why = s.node->readiness().expired_certificate(); !why.empty()) return done(probe_reply(why));
     check->run([done](const std::string& obstacle) { done(probe_reply(obstacle)); });
   };
 }
@@ -158,13 +157,13 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
       {.method = "GET",
        .path = "/readyz",
        .id = "getReady",
-       .summary =
-           "The node serves: the ranges exist, each one here has a leader, and the node is neither slow nor isolated",
+       .summary = "The node serves keys, and its clients would not be better served by another node",
        .access = Access::kOpen,
        .runs_on = RunsOn::kRangeLoop,
        .parameters = {probe_option("caught_up",
                                    "without a value, or true: waits until the node's replicas have caught up; from "
-                                   "then on it fails only while the node stops or knows no leader at all")},
+                                   "then on it fails only while the node stops, knows no leader at all, "
+                                   "or has an expired certificate")},
        .body = {},
        .answers = {{200, kText, "", "It does"}, {503, kProblemJson, "Problem", "Not yet, or no longer"}},
        .run = readiness_handler(s)});

@@ -351,9 +351,13 @@ def expired(workspace):
     cluster.start()
     wait_for(lambda: "a certificate of node" in messages(first), "the warning on another node")
     wait_for(lambda: time.monotonic() > ends, "the end of the certificate")
+    for path in ("/readyz", "/readyz?caught_up"):
+        wait_for(lambda: "has expired" in http_request(third.admin, "GET", path)[1], "the refusal of " + path)
     second.kill()
     second.start()
     logged(second, "(CN=cairn-node) has expired on")
+    wait_for(lambda: "Renew the certificate of that node" in http_request(second.admin, "GET", "/v1/cluster")[1], "the advice")
+    expect(messages(first).count("a certificate of node") == 1, "only one node is blamed: " + messages(first))
     cairnd(*renew)
     cairnd("status", "--address", "127.0.0.1:%d" % second.admin, "--wait", 30)
 

@@ -247,7 +247,8 @@ def stays_ready_without_one_leader(workspace):
         holders = {replica["node"] for replica in found["replicas"]}
         survivor, victim = (pod for pod in release.pods if pod.admin("/v1/cluster")["node"] in holders)
         victim.kill()
-        wait_for(lambda: survivor.get("/readyz")[0] == 503 and survivor.probe("readiness")[0] == 200, "ready with a leaderless range", 30)
+        wait_for(lambda: survivor.admin("/v1/cluster")["ranges"]["leaderless"] == 1, "a leaderless range", 30)
+        wait_for(lambda: survivor.get("/readyz")[0] == 200 and survivor.probe("readiness")[0] == 200, "ready with a leaderless range", 30)
 
 
 def not_ready_while_stopping(workspace):

@@ -1,0 +1,39 @@
+// Decides whether load balancers should send clients to this node. A node is unready only if it serves nothing, or if
+// its clients would be better served elsewhere. A fault that all nodes share must not take them all out of service.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "base/types.h"
+#include "server/node/duties/node_part.h"
+
+namespace cairn::server {
+
+class NodeHealthMonitor;
+
+// Each function that returns a text returns the reason for the operator, or nothing if there is no obstacle.
+class ReadinessCheck : NodePart {
+ public:
+  ReadinessCheck(const NodePart& part, const NodeHealthMonitor& health) : NodePart(part), health_(health) {}
+
+  void tick(Instant now);
+
+  std::string obstacle() const;               // This is the rule of /readyz.
+  std::string obstacle_to_any_range() const;  // Stricter: every local replica must also have a way to a leader.
+  std::string expired_certificate() const;    // This is one of the obstacles.
+
+ private:
+  std::string unfinished_start() const;
+  std::string own_fault() const;
+  size_t count_leaderless() const;
+  bool should_lose_clients(size_t leaderless) const;
+  std::string leaderless_text(size_t leaderless) const;
+
+  const NodeHealthMonitor& health_;
+  // A node that starts waits for all its leaders, but only for a moment, because a range may have lost its majority.
+  bool awaits_leaders_ = true;
+  Instant awaits_until_ = 0;
+};
+
+}  // namespace cairn::server

@@ -1,0 +1,60 @@
+// A node is unready only if it serves nothing, or if its clients would be better served elsewhere.
+#include <catch2/catch.hpp>
+
+#include "server/node/node_admin.h"
+#include "test/support/unwell_nodes.h"
+
+using namespace cairn;
+using namespace cairn::server;
+using cairn::test::UnwellNode;
+using cairn::test::UnwellNodes;
+
+TEST_CASE("ranges without a majority leave the nodes that serve other keys ready, also after a restart") {
+  UnwellNodes c;
+  KeyspaceRecord record;
+  record.name = "pages";
+  record.ranges = 6;
+  record.replication_factor = 2;
+  c.nodes[0]->admin().request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
+                              [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
+  c.h.run_for(5 * kSecond);
+  c.stop(c.nodes[2]);
+  CHECK_FALSE(c.h.run_until([&] { return !c.nodes[0]->ready(nullptr) || !c.nodes[1]->ready(nullptr); }, 6 * kSecond));
+  UnwellNode& node = c.nodes[1];
+  CHECK_FALSE(node->cluster_ready(nullptr));
+
+  const NodeOptions options = node.running->options;
+  c.stop(node);
+  c.wait([&] { return !c.nodes[0]->ready(nullptr); }, "a node that serves nothing");
+  node.running = &c.h.start(options);
+  c.wait([&] { return node->ready(nullptr); }, "the restarted node");
+  CHECK_FALSE(node->cluster_ready(nullptr));
+  CHECK(c.ask(node, {"SET", "k", "v"}) == "+OK\r\n");
+}
+
+TEST_CASE("only the smaller side of a network partition is unready, although both sides serve some keys") {
+  UnwellNodes c(5, 5);
+  for (const char* few : {"n1:7379", "n2:7379"}) {
+    for (const char* many : {"n3:7379", "n4:7379", "n5:7379"}) {
+      c.h.cut.emplace(few, many);
+      c.h.cut.emplace(many, few);
+    }
+  }
+  c.h.run_for(6 * kSecond);
+  REQUIRE(c.led_by(c.nodes[0]) + c.led_by(c.nodes[1]) > 0);
+  for (size_t i = 0; i < 5; ++i) CHECK(c.nodes[i]->ready(nullptr) == (i >= 2));
+}
+
+TEST_CASE("an expired certificate makes a node with a plain port unready only if another node has a good one") {
+  UnwellNodes c;
+  const TlsFacts expired{.certificate_ends = true, .client_certificate_expired = true};
+  c.nodes[2]->admin().set_tls(expired);
+  c.h.run_for(kSecond);
+  std::string why;
+  CHECK_FALSE(c.nodes[2]->ready(&why));
+  CHECK(why == "the certificate of the TLS client port has expired");
+  CHECK(c.nodes[0]->ready(nullptr));
+  for (const UnwellNode& node : c.nodes) node->admin().set_tls(expired);
+  c.h.run_for(kSecond);
+  for (const UnwellNode& node : c.nodes) CHECK(node->ready(nullptr));
+}
