@@ -194,7 +194,21 @@ bool Demands::keeps_failing(size_t node, Window window) const {
   return std::ranges::all_of(failed, std::identity());
 }
 
+// A faulty master may be replaced. But once a healthy node is the master, no healthy node may name another one.
+void Demands::one_master(Window window) {
+  NodeId agreed;
+  for (const Sample* sample : samples_in(window)) {
+    const auto is_named = [&](size_t node) { return cluster_.id_of(node) == sample->master; };
+    if (!faults_.is_healthy(sample->node) || std::ranges::none_of(healthy_nodes(), is_named)) continue;
+    if (agreed.value != 0 && agreed != sample->master)
+      return miss("two masters",
+                  fmt::format("{} names node {} after node {}", where(*sample), sample->master.value, agreed.value));
+    agreed = sample->master;
+  }
+}
+
 void Demands::true_readiness(Window window) {
+  one_master(window);
   for (const Sample* sample : samples_in(window)) {
     if (faults_.is_healthy(sample->node) && !sample->not_ready.empty())
       miss("healthy but not ready", fmt::format("{} says: {}", where(*sample), sample->not_ready));

@@ -37,6 +37,7 @@ class Demands {
   const std::map<std::string, std::string, std::less<>>& missed() const { return missed_; }  // It maps to evidence.
 
  private:
+  void one_master(Window window);
   using Samples = std::vector<const Sample*>;
   Samples samples_in(Window window) const;
   Samples samples_of(size_t node, Window window) const;
