@@ -22,7 +22,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only LIST and KILL USER reach [other nodes](../using/clients.md#cluster-wide-commands)"},
+     .differs = "Only LIST, UNBLOCK, and KILL by USER or ID reach [other nodes](../using/clients.md#cluster-wide-commands)"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -76,7 +76,7 @@ inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
 inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "ACL", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about users", .since = "6.0.0",
-     .differs = "The cluster stores them. [Users](../operating/security.md#users-and-acls)"},
+     .differs = "Users are replicated to all nodes. [Users](../operating/security.md#users-and-acls)"},
     {.name = "BGSAVE", .arity = -1, .flags = kAdmin | kNoScript | kNoAsyncLoading, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .arguments = "[SCHEDULE@3.2.2]", .summary = "Begins a backup", .since = "1.0.0",
      .differs = "A [backup](../operating/backups.md) of the whole cluster, to its first store"},
@@ -95,7 +95,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .evaluate = &evaluate_flush, .tips = "request_policy:all_shards response_policy:all_succeeded",
      .arguments = "[async=(ASYNC@4.0.0|SYNC@6.2.0)]",
      .summary = "Deletes all keys", .since = "1.0.0",
-     .differs = "Each range is emptied at its own moment. The answer comes when all are"},
+     .differs = "Is not atomic across ranges. It replies when all ranges are empty"},
     {.name = "FLUSHDB", .arity = -1, .flags = kWrite | kFlushes,
      .categories = kAclKeyspace | kAclWrite | kAclSlow | kAclDangerous, .place = CommandPlace::kEverywhere,
      .evaluate = &evaluate_flushdb, .tips = "request_policy:all_shards response_policy:all_succeeded",
@@ -108,7 +108,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .differs = "The sections of Redis, then those of Cairn"},
     {.name = "LASTSAVE", .arity = 1, .flags = kLoading | kStale | kFast | kNeedsNode, .categories = kAclAdmin | kAclFast | kAclDangerous, .session = SessionCommand::kOther,
      .tips = "nondeterministic_output", .summary = "The time of the newest backup", .since = "1.0.0",
-     .differs = "The moment that it holds, or 0. It needs a [store](../operating/backups.md)"},
+     .differs = "The time of the latest backup, or 0. It needs a [store](../operating/backups.md)"},
     {.name = "LATENCY", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about how long commands take", .since = "2.8.13",
      .differs = "The events are `command`, `fast-command` and `commit`. [Times](#times)"},
@@ -144,16 +144,16 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
 inline constexpr auto kExportCommands = std::to_array<CommandSpec>({
     {.name = "REPLCONF", .arity = -1, .flags = kAdmin | kNoScript | kLoading | kStale | kAllowBusy | kNeedsNode, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .summary = "Chooses the file that SYNC sends", .since = "3.0.0",
-     .differs = "Only the options of `redis-cli --rdb`. [Moving out](../operating/migration.md#export-to-redis)"},
+     .differs = "Only the options of `redis-cli --rdb`. [Export to Redis](../operating/migration.md#export-to-redis)"},
     {.name = "SYNC", .arity = 1, .flags = kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | kListens | kExports, .categories = kAclAdmin | kAclSlow | kAclDangerous, .session = SessionCommand::kOther,
      .summary = "Sends one moment of the whole cluster as an RDB file", .since = "1.0.0",
-     .differs = "No stream of writes follows. [Moving out](../operating/migration.md#export-to-redis)"},
+     .differs = "No stream of writes follows. [Export to Redis](../operating/migration.md#export-to-redis)"},
 });
 
 inline constexpr auto kClusterCommands = std::to_array<CommandSpec>({
     {.name = "ASKING", .arity = 1, .flags = kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .summary = "Accepted for cluster clients; slots never move half-way here", .since = "3.0.0",
-     .differs = "Slots never move half-way"},
+     .differs = "Is never needed, because Cairn sends no ASK redirections"},
     {.name = "CLUSTER", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kContainer,
      .summary = "Commands about the cluster and its slots", .since = "3.0.0",
      .differs = "Every node is a master. ADDSLOTS, REPLICATE, RESET, SETSLOT and the "

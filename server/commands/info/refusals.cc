@@ -34,10 +34,7 @@ constexpr std::string_view kOwnFilters =
     "ERR Cairn's Bloom filters have other bits than those of RedisBloom; DUMP and RESTORE copy one between Cairn "
     "clusters";
 
-struct Refusal {
-  std::string_view command, subcommand, error;
-};
-constexpr Refusal kRefusals[] = {
+constexpr UnsupportedCommand kRefusals[] = {
     {"ACL", "LOAD", "ERR the cluster stores its users itself; to read an ACL file, run `cairnd acl import FILE`"},
     {"BF.LOADCHUNK", "", kOwnFilters},
     {"BF.SCANDUMP", "", kOwnFilters},
@@ -96,8 +93,10 @@ constexpr Refusal kRefusals[] = {
 
 }  // namespace
 
+std::span<const UnsupportedCommand> unsupported_commands() { return kRefusals; }
+
 std::optional<std::string_view> find_refusal(std::string_view command, std::string_view subcommand) {
-  for (const Refusal& refusal : kRefusals) {
+  for (const UnsupportedCommand& refusal : kRefusals) {
     if (equals_ignoring_case(command, refusal.command) && equals_ignoring_case(subcommand, refusal.subcommand))
       return refusal.error;
   }

@@ -9,6 +9,7 @@
 #include "base/version.h"
 #include "server/commands/info/argument_docs.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/info/refusals.h"
 
 namespace cairn::server {
 namespace {
@@ -53,7 +54,8 @@ constexpr std::string_view kIntroduction = R"(# Commands
 
 Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}. It has {} commands with {} subcommands.
 They answer as that version does, errors included, but for the [differences](#differences-from-redis) below.
-`test/process/commands/differential.py` compares both. All other commands get `ERR unknown command`.
+`test/process/commands/differential.py` compares both. Some [unsupported commands](#unsupported-commands) return an error
+that names an alternative, and all others get `ERR unknown command`.
 
 `COMMAND DOCS name`, or `help name` in redis-cli, shows the arguments and purpose of a command.
 See also [Clients](../using/clients.md), [Transactions](../using/scripts.md) and [Limits](../limits.md).
@@ -91,6 +93,13 @@ Commands of one pipeline that wait together share their time. An EXEC has the ti
 them an equal share.
 )";
 
+std::string unsupported_section() {
+  std::string text = "\n## Unsupported commands\n\n| command | error |\n| --- | --- |\n";
+  for (const auto& [command, subcommand, error] : unsupported_commands())
+    text += fmt::format("| {}{}{} | {} |\n", command, subcommand.empty() ? "" : " ", subcommand, table_cell(error));
+  return text;
+}
+
 }  // namespace
 
 std::string table_cell(std::string_view text) {
@@ -118,7 +127,7 @@ std::string commands_page() {
   }
   for (const auto& [cells, names] : by_family_and_scope) commands += name_rows(cells, names);
   return fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size()) +
-         fmt::format(kCommandTables, commands, subcommands, differences) + std::string(kTimes);
+         fmt::format(kCommandTables, commands, subcommands, differences) + unsupported_section() + std::string(kTimes);
 }
 
 }  // namespace cairn::server

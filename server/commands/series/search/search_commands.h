@@ -20,7 +20,8 @@ inline constexpr std::string_view kMultiRangeArguments =
     "[EXCLUDEEMPTY] FILTER filter... [groupby={GROUPBY label REDUCE reducer=(AVG|SUM|MIN|MAX|RANGE|COUNT|std-p='STD.P'|"
     "std-s='STD.S'|var-p='VAR.P'|var-s='VAR.S'|COUNTNAN|COUNTALL)}]";
 inline constexpr std::string_view kSearchDiffers =
-    "Not one moment, and not in MULTI or scripts. [Queries](../using/time-series.md#query-by-label)";
+    "Does not read a snapshot, and is not allowed in MULTI or scripts. "
+    "[Queries](../using/time-series.md#query-by-label)";
 
 // clang-format off
 inline constexpr auto kSearchCommands = std::to_array<CommandSpec>({
