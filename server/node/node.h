@@ -146,7 +146,7 @@ class Node final : private DataPlaneHost {
   LeadershipTransfers leaderships_{part_, health_};
   ScrubScheduler scrubs_{part_};
   MemoryGovernor memory_{part_};
-  SentinelMonitor sentinel_{part_, planner_};
+  SentinelMonitor sentinel_{part_, health_, planner_};
   QuorumLossRecovery recovery_{part_, planner_, joining_};
   NodeAdmin admin_{part_, *this, health_, reports_, planner_, scrubs_, recovery_};
   bool removed_ = false;

@@ -113,7 +113,7 @@ LoadFacts get_load(Decoder& in) {
 }
 
 // Each optional part is written if it or a later one is there.
-void put_facts(std::string& out, const NodeFacts& facts) {
+void put_facts(std::string& out, const NodeFacts& facts, bool certificate_expired) {
   put_bytes(out, facts.version);
   for (const uint64_t number : {facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes,
                                 facts.disk_free_bytes, facts.disk_size_bytes}) {
@@ -133,10 +133,11 @@ void put_facts(std::string& out, const NodeFacts& facts) {
   put_varint(out, facts.disk->scale_bytes);
   put_u8(out, static_cast<uint8_t>(facts.disk->largest));
   put_varint(out, facts.disk->largest_bytes);
-  if (!facts.table_indexes && !facts.compactions_lag) return;
+  if (!facts.table_indexes && !facts.compactions_lag && !certificate_expired) return;
   const TableIndexFacts indexes = facts.table_indexes.value_or(TableIndexFacts());
   for (const uint64_t bytes : {indexes.all_bytes, indexes.least_bytes, indexes.bytes_max}) put_varint(out, bytes);
   put_u8(out, facts.compactions_lag ? 1 : 0);
+  if (certificate_expired) put_u8(out, 1);
 }
 
 NodeFacts get_facts(Decoder& in) {
@@ -206,7 +207,7 @@ std::string HealthReport::encode() const {
     for (const bool flag : {feed.lags, feed.has_dropped}) put_u8(out, flag ? 1 : 0);
     put_bytes(out, feed.trouble);
   }
-  if (facts) put_facts(out, *facts);
+  if (facts) put_facts(out, *facts, tls.client_certificate_expired);
   return out;
 }
 
@@ -250,6 +251,7 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
     }
   }
   if (in.ok() && !in.at_end()) report.facts = get_facts(in);
+  if (in.ok() && !in.at_end()) report.tls.client_certificate_expired = in.u8() == 1;
   if (!in.ok()) return std::nullopt;
   return report;
 }

@@ -30,7 +30,7 @@ enum class CopyState : uint8_t {
 struct TlsFacts {
   config::PeerTls peer_step = config::PeerTls::kOff;
   bool certificate_ends = false;            // A certificate of the node expires soon, or has expired.
-  bool client_certificate_expired = false;  // This is not sent to other nodes.
+  bool client_certificate_expired = false;  // Other nodes learn this with the NodeFacts.
   friend bool operator==(const TlsFacts&, const TlsFacts&) = default;
 };
 

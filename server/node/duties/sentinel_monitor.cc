@@ -8,6 +8,7 @@
 
 #include "server/cluster/wire/address.h"
 #include "server/node/data_plane/data_plane.h"
+#include "server/node/duties/node_health_monitor.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/replica/replica.h"
 
@@ -123,6 +124,8 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
   if (!is_with_majority(hears)) return State::kDown;
   // A node that has just started may have heard an ill node first.
   if (!is_self && !state_.network.has_judged(id)) return State::kUnseen;
+  // TLS clients cannot connect to a node whose certificate has expired, so it is the last resort, like a drained one.
+  if (health_.tls(id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;
   return record.membership == Membership::kUp ? State::kUp : State::kDrained;
 }
 

@@ -12,11 +12,13 @@
 namespace cairn::server {
 
 struct NodeRecord;
+class NodeHealthMonitor;
 class PlannerDriver;
 
 class SentinelMonitor : NodePart {
  public:
-  SentinelMonitor(const NodePart& part, PlannerDriver& planner) : NodePart(part), planner_(planner) {}
+  SentinelMonitor(const NodePart& part, const NodeHealthMonitor& health, PlannerDriver& planner)
+      : NodePart(part), health_(health), planner_(planner) {}
 
   SentinelView view(ListenerKind kind) const;  // The view has the addresses for connections of that kind.
   void tick(Instant now);
@@ -31,6 +33,7 @@ class SentinelMonitor : NodePart {
   bool is_with_majority(const std::function<bool(NodeId)>& hears) const;
   bool is_heard_by_a_peer(NodeId node) const;
 
+  const NodeHealthMonitor& health_;
   PlannerDriver& planner_;
   Instant last_tick_ = 0;
   Instant master_seen_at_ = 0;  // The last time at which the recorded master was not down.

@@ -64,7 +64,7 @@ struct Sentinels : test::NodeCluster {
 }  // namespace
 
 TEST_CASE("all nodes name one master, which changes once when it fails and does not move back", "[sentinel]") {
-  const std::string_view fault = GENERATE("crash", "partition", "shutdown", "drain");
+  const std::string_view fault = GENERATE("crash", "partition", "shutdown", "drain", "certificate");
   CAPTURE(fault);
   Sentinels c;
   Session& listener = c.listener(2);
@@ -79,6 +79,7 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   if (fault == "crash") c.h.stop("one:7379");
   if (fault == "shutdown") c.nodes[0]->node->drain(kSecond, [] {});
   if (fault == "drain") order(Request::Kind::kDrain);
+  if (fault == "certificate") c.nodes[0]->node->admin().set_tls({.client_certificate_expired = true});
   if (fault == "partition") {
     c.cut(0, 1);
     c.cut(0, 2);
@@ -87,6 +88,7 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   CHECK(c.masters_during(3 * kSecond) == std::set{next});
 
   c.h.cut.clear();
+  if (fault == "certificate") c.nodes[0]->node->admin().set_tls({});
   if (fault == "drain") order(Request::Kind::kResume);
   if (fault == "shutdown") c.h.stop("one:7379");
   if (!c.h.nodes.contains("one:7379")) c.nodes[0] = &c.h.start(options);
