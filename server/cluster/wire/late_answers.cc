@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
 #include "base/assert.h"
 
@@ -13,6 +14,8 @@ constexpr uint64_t kSlotsJudged = 16, kSlotsRemembered = 80;
 constexpr size_t kSlotsToBegin = 6, kSlotsToStay = 3, kSlotsToRecur = 3;
 // The wait of a probe grows with the queue, so its length says nothing about the link.
 constexpr Duration kOverdueProbeDelay = kSecond;
+// A single pause is reported while its slots are judged, and the nodes do not all notice it at the same time.
+constexpr Duration kSinglePauseShared = kSlotsJudged * kDelaySlot + kSecond;
 constexpr Duration kUsualDelayHoldsMax = 600 * kSecond;
 }  // namespace
 
@@ -53,11 +56,21 @@ void LateAnswers::judge(Instant now, Duration usual) {
 
 void UsualDelay::update(Instant now, const std::vector<Duration>& reported, size_t nodes) {
   const Duration shared = delay_of_most(reported, nodes), worst = reported.empty() ? 0 : std::ranges::max(reported);
-  usual_ = std::max(shared, now < holds_until_ ? std::min(usual_, worst) : 0);
-  if (worst <= LateAnswers::kHarmless) shared_since_ = 0;
-  if (shared <= LateAnswers::kHarmless || kClearlyWorse * shared < usual_) return;
+  lasting_ = now < holds_until_ ? std::min(lasting_, worst) : 0;
+  usual_ = std::max(shared, lasting_);
+  const bool is_shared = shared > LateAnswers::kHarmless && kClearlyWorse * shared >= lasting_;
+  // A delay that is clearly worse than the lasting one begins a new period, because it may be a single pause too.
+  if (!is_shared || (shared_for_ != 0 && shared > kClearlyWorse * lasting_)) {
+    shared_since_ = 0;
+    shared_before_ += std::exchange(shared_for_, 0);
+  }
+  if (worst <= LateAnswers::kHarmless) shared_before_ = 0;
+  if (!is_shared) return;
   if (shared_since_ == 0) shared_since_ = now;
-  holds_until_ = now + std::min(2 * (now - shared_since_), kUsualDelayHoldsMax);
+  if (now <= shared_since_ + kSinglePauseShared) return;
+  lasting_ = usual_;
+  shared_for_ = now - shared_since_;
+  holds_until_ = now + std::min(2 * (shared_before_ + shared_for_), kUsualDelayHoldsMax);
 }
 
 }  // namespace cairn::server

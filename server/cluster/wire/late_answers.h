@@ -50,10 +50,14 @@ class UsualDelay {
   // `reported` has the Findings::delay of those among the cluster's `nodes` that have one.
   void update(Instant now, const std::vector<Duration>& reported, size_t nodes);
   Duration get() const { return usual_; }
+  // Like get(), but without what a single pause can explain. Only this delay is held, or clears a link that is slow.
+  Duration lasting() const { return lasting_; }
 
  private:
-  Duration usual_ = 0;
-  Instant shared_since_ = 0;  // 0: the present trouble, if there is any, has never been shared by most nodes.
+  Duration usual_ = 0, lasting_ = 0;
+  Instant shared_since_ = 0;    // 0: most nodes do not share the trouble now.
+  Duration shared_for_ = 0;     // The length of that period, or 0 while a single pause can explain it.
+  Duration shared_before_ = 0;  // The sum of the earlier periods of the present trouble.
   Instant holds_until_ = 0;
 };
 

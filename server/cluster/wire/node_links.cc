@@ -270,7 +270,8 @@ void NodeLinks::judge_way(Instant now, NodeId id, Peer& peer) const {
   if (now >= peer.shunned_until) peer.shunned_until = 0;
   if (now > peer.rejected_at + kRejectionsHold) peer.rejections = 0;
   if (has(findings_.late, id) && !peer.no_data) peer.lateness.note_overdue_probe(now);
-  if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now, usual_delay_.get());
+  const Duration usual = peer.lateness.slow() ? usual_delay_.lasting() : usual_delay_.get();
+  if (!CAIRN_PLANTED("late-answers-ignored")) peer.lateness.judge(now, usual);
 }
 
 // A node first suspects itself: it reports its own pauses, and the delays that most of its links have in common.

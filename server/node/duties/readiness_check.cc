@@ -35,7 +35,7 @@ bool reaches_only_minority(const NodeState& state) {
 void ReadinessCheck::tick(Instant now) {
   if (!awaits_leaders_) return;
   const size_t leaderless = count_leaderless();
-  if (awaits_until_ == 0 || !unfinished_start().empty() || should_lose_clients(leaderless)) {
+  if (awaits_until_ == 0 || !unfinished_start().empty() || !lack_of_service().empty()) {
     awaits_until_ = now + kFirstLeadersAwaited;
   } else {
     awaits_leaders_ = leaderless > 0 && now < awaits_until_;
@@ -44,8 +44,8 @@ void ReadinessCheck::tick(Instant now) {
 
 std::string ReadinessCheck::obstacle() const {
   if (std::string why = own_fault(); !why.empty()) return why;
-  const size_t leaderless = count_leaderless();
-  return awaits_leaders_ || should_lose_clients(leaderless) ? leaderless_text(leaderless) : expired_certificate();
+  if (std::string why = lack_of_service(); !why.empty()) return why;
+  return awaits_leaders_ ? leaderless_text(count_leaderless()) : expired_certificate();
 }
 
 std::string ReadinessCheck::obstacle_to_any_range() const {
@@ -99,14 +99,15 @@ size_t ReadinessCheck::count_leaderless() const {
 
 // A range without a leader has none for the clients of other nodes either, unless this node is on the smaller side of
 // a network partition. Keys are served without the system range.
-bool ReadinessCheck::should_lose_clients(size_t leaderless) const {
-  if (leaderless == 0) return false;
+std::string ReadinessCheck::lack_of_service() const {
+  const size_t leaderless = count_leaderless();
+  if (leaderless == 0) return {};
   const Replica* system = data_plane_.system_replica();
   const size_t with_keys = leaderless - (system != nullptr && !has_way_to_leader(state_, *system) ? 1 : 0);
   const size_t ranges = state_.directory.ranges().size();
-  if (leaderless == data_plane_.replicas().size() || with_keys >= ranges) return true;
+  if (leaderless == data_plane_.replicas().size() || with_keys >= ranges) return leaderless_text(leaderless);
   const bool serves_all_keys = with_keys == 0 && data_plane_.replicas().size() > ranges;
-  return !serves_all_keys && reaches_only_minority(state_);
+  return !serves_all_keys && reaches_only_minority(state_) ? leaderless_text(leaderless) : std::string();
 }
 
 std::string ReadinessCheck::leaderless_text(size_t leaderless) const {

@@ -27,7 +27,7 @@ class ReadinessCheck : NodePart {
   std::string unfinished_start() const;
   std::string own_fault() const;
   size_t count_leaderless() const;
-  bool should_lose_clients(size_t leaderless) const;
+  std::string lack_of_service() const;
   std::string leaderless_text(size_t leaderless) const;
 
   const NodeHealthMonitor& health_;
