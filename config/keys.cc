@@ -196,7 +196,7 @@ constexpr KeySpec kKeys[] = {
      "replicas of one keyspace's ranges that the planner moves to and from a node at once", NUMBER(node.moves.per_node),
      1, 64, kReload},
     {"cluster.probation_time", KeyKind::kDuration, "[1s, 10m]",
-     "how long a node leads no range after it or one of its links was slow or broken; each relapse doubles it",
+     "how long a node leads no range after slow or broken links or repeated absences; each relapse doubles it",
      NUMBER(node.failures.probation_time), kSecond, 600 * kSecond, kReload},
     {"cluster.ranges", KeyKind::kCount, "[1, 16384]",
      "initial number of ranges in the default keyspace, and its minimum if this key is set; used once, when the "

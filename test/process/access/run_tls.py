@@ -353,6 +353,9 @@ def expired(workspace):
     wait_for(lambda: time.monotonic() > ends, "the end of the certificate")
     for path in ("/readyz", "/readyz?caught_up"):
         wait_for(lambda: "has expired" in http_request(third.admin, "GET", path)[1], "the refusal of " + path)
+    with first.client_connection() as client:
+        wait_for(lambda: [int(row[5]) for row in client("SENTINEL", "REPLICAS", "mymaster") if b"s_down" in row[9]] == [third.client],
+                 "the other sentinels avoid the node")
     second.kill()
     second.start()
     logged(second, "(CN=cairn-node) has expired on")
