@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <ranges>
 #include <utility>
 
+#include "consensus/quorum_rule.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
 #include "server/replica/replica.h"
@@ -22,13 +24,54 @@ bool has_way_to_leader(const NodeState& state, const Replica& replica) {
          });
 }
 
-bool reaches_only_minority(const NodeState& state) {
+struct NodeCounts {
   size_t members = 0, reached = 0;
+};
+
+NodeCounts count_nodes(const NodeState& state) {
+  NodeCounts counts;
   for (const auto& [id, record] : state.directory.nodes()) {
-    members += state.given_up(id) || record.membership == Membership::kLost ? 0 : 1;
-    reached += state.reaches(id) ? 1 : 0;
+    counts.members += state.given_up(id) || record.membership == Membership::kLost ? 0 : 1;
+    counts.reached += state.reaches(id) ? 1 : 0;
   }
-  return 2 * reached < members;
+  return counts;
+}
+
+// Whether enough replicas are within reach to answer a read at the default consistency level.
+bool reaches_quorum(const NodeState& state, const sharding::RangeDescriptor& range, size_t reached_nodes) {
+  const auto reached = static_cast<size_t>(std::ranges::count_if(range.members | std::views::keys, [&](NodeId node) {
+    return state.reaches(node) || state.network.of(state.identity.node, node) != Ailment::kNone;
+  }));
+  if (reached == 0) return false;
+  const size_t replicas = range.members.size();
+  if (!consensus::is_convergent(range.keyspace_id))
+    return reached >= consensus::QuorumRule{range.accept_quorum, false}.of(replicas);
+  const Replication& chosen = state.directory.keyspace(range.keyspace_id).replication;
+  if (chosen.protocol == consensus::Protocol::kSites) return true;
+  const size_t needed = chosen.read_quorum == 0 ? consensus::majority(replicas) : chosen.read_quorum;
+  return (chosen.sloppy ? reached_nodes : reached) >= std::min(needed, replicas);
+}
+
+struct KeyspaceService {
+  bool serves_some = false, serves_all = true;
+};
+
+// A node without a majority assumes that the others run on the far side of a network partition. What it serves with a
+// leader, they cannot serve. They may well serve a convergent keyspace too.
+bool is_reason_to_stay_ready(KeyspaceId keyspace, KeyspaceService service, NodeCounts nodes) {
+  const bool reaches_half = 2 * nodes.reached >= nodes.members;
+  if (consensus::is_convergent(keyspace)) return reaches_half && service.serves_all;
+  return reaches_half ? service.serves_some : service.serves_all;
+}
+
+std::string unreached_nodes_text(const NodeState& state) {
+  std::string text;
+  const char* before = "; no answer comes from ";
+  for (const auto& [id, record] : state.directory.nodes()) {
+    if (state.reaches(id)) continue;
+    text += fmt::format("{}node {} ({})", std::exchange(before, ", "), id.value, record.addresses.any_client());
+  }
+  return text;
 }
 }  // namespace
 
@@ -97,29 +140,35 @@ size_t ReadinessCheck::count_leaderless() const {
   }));
 }
 
-// A range without a leader has none for the clients of other nodes either, unless this node is on the smaller side of
-// a network partition. Keys are served without the system range.
+// Only the ranges with clients' keys count, because those are served without the system range. On a healthy node the
+// first range decides.
 std::string ReadinessCheck::lack_of_service() const {
-  const size_t leaderless = count_leaderless();
-  if (leaderless == 0) return {};
-  const Replica* system = data_plane_.system_replica();
-  const size_t with_keys = leaderless - (system != nullptr && !has_way_to_leader(state_, *system) ? 1 : 0);
-  const size_t ranges = state_.directory.ranges().size();
-  if (leaderless == data_plane_.replicas().size() || with_keys >= ranges) return leaderless_text(leaderless);
-  const bool serves_all_keys = with_keys == 0 && data_plane_.replicas().size() > ranges;
-  return !serves_all_keys && reaches_only_minority(state_) ? leaderless_text(leaderless) : std::string();
+  const NodeCounts nodes = count_nodes(state_);
+  std::map<KeyspaceId, KeyspaceService> keyspaces;
+  for (const auto& [id, range] : state_.directory.ranges()) {
+    if (range.keyspace_id == kCursorKeyspace) continue;
+    // A convergent replica always leads its own log, so its leader says nothing.
+    const auto local = data_plane_.replicas().find(id);
+    const bool follows_leader = local != data_plane_.replicas().end() && !consensus::is_convergent(range.keyspace_id) &&
+                                data_plane_.ranges().established(*local->second);
+    const bool served =
+        follows_leader ? has_way_to_leader(state_, *local->second) : reaches_quorum(state_, range, nodes.reached);
+    if (served && 2 * nodes.reached > nodes.members) return {};
+    KeyspaceService& service = keyspaces[range.keyspace_id];
+    service.serves_some = service.serves_some || served;
+    service.serves_all = service.serves_all && served;
+  }
+  for (const auto& [id, service] : keyspaces) {
+    if (is_reason_to_stay_ready(id, service, nodes)) return {};
+  }
+  if (const size_t leaderless = count_leaderless(); leaderless > 0) return leaderless_text(leaderless);
+  return "this node reaches too few replicas" + unreached_nodes_text(state_);
 }
 
 std::string ReadinessCheck::leaderless_text(size_t leaderless) const {
   if (leaderless == 0) return {};
-  std::string text = fmt::format("{} of the {} ranges here {} no leader", leaderless, data_plane_.replicas().size(),
-                                 leaderless == 1 ? "knows" : "know");
-  const char* before = "; no answer comes from ";
-  for (const auto& [id, record] : state_.directory.nodes()) {
-    if (state_.reaches(id)) continue;
-    text += fmt::format("{}node {} ({})", std::exchange(before, ", "), id.value, record.addresses.any_client());
-  }
-  return text;
+  return fmt::format("{} of the {} ranges here {} no leader{}", leaderless, data_plane_.replicas().size(),
+                     leaderless == 1 ? "knows" : "know", unreached_nodes_text(state_));
 }
 
 }  // namespace cairn::server

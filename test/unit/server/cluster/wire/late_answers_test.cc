@@ -62,8 +62,35 @@ TEST_CASE("a delay is usual only if most nodes report it, and not after it has e
 
 TEST_CASE("trouble that follows the leader is blamed on it ever more rarely") {
   DelayReports reports;
-  for (const uint64_t expected : {39, 159, 518, 600}) {
+  for (const uint64_t expected : {39, 79, 119, 159}) {
     reports.run(20 * kSecond, {kSecond, kSecond});  // The former leader still remembers its delays.
     CHECK(reports.seconds_until_one_node_stands_out() == expected);
   }
+}
+
+TEST_CASE("a shared delay is held for ten minutes at most") {
+  DelayReports reports;
+  reports.run(1000 * kSecond, {kSecond, kSecond});
+  CHECK(reports.seconds_until_one_node_stands_out() == 600);
+}
+
+TEST_CASE("single pauses beside a slow node neither last nor are held") {
+  DelayReports reports;
+  for (int pause = 0; pause < 5; ++pause) {
+    reports.run(25 * kSecond, {kSecond});
+    reports.run(4 * kSecond, {kSecond, kSecond});
+    CHECK(reports.usual.get() == kSecond);
+    CHECK(reports.usual.lasting() == 0);
+    CHECK(reports.seconds_until_one_node_stands_out() == 0);
+  }
+}
+
+TEST_CASE("a single long pause does not raise a small lasting delay") {
+  constexpr Duration kSmall = 150 * kMillisecond;
+  DelayReports reports;
+  reports.run(60 * kSecond, {kSecond, kSmall});
+  reports.run(4 * kSecond, {kSecond, kSecond});
+  CHECK(reports.usual.lasting() == kSmall);
+  reports.run(4 * kSecond, {kSecond, kSmall});
+  CHECK(reports.usual.get() == kSmall);
 }

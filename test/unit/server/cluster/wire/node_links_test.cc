@@ -165,3 +165,15 @@ TEST_CASE("a node that keeps pausing itself does not find a peer slow for the sa
     REQUIRE_FALSE(pair.one.last.slow);
   }
 }
+
+TEST_CASE("one pause of a node does not clear a peer that it has found slow") {
+  LinkPair pair;
+  for (int i = 0; i < 60; ++i) {
+    LinkEnd& pausing = i == 20 ? pair.one : pair.two;
+    pausing.runs = false;
+    pair.run(200 * kMillisecond);
+    pausing.runs = true;
+    pair.run(100 * kMillisecond);
+    if (i >= 15) REQUIRE(pair.one.last.slow);
+  }
+}
