@@ -16,7 +16,8 @@ constexpr uint64_t kSocketBufferBytes = 800'000;  // So much may count as sent, 
 constexpr uint64_t kProvingBytes = 64U << 10U;    // So much data does not arrive in small packets alone.
 constexpr Duration kLongQueue = kSecond;
 constexpr Duration kLoadPeriod = 2 * kSecond;
-constexpr uint64_t kOutpacedFactor = 4;  // Equal connections differ by less through their luck with lost packets.
+constexpr uint64_t kLikeLoadPercent = 95;  // With less load, an equally narrow path may have no queue at all.
+constexpr uint64_t kOutpacedFactor = 4;    // Equal connections differ by less through their luck with lost packets.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
 constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
@@ -106,7 +107,8 @@ bool DataPath::is_outpaced_by(const DataPath& other, Instant now) const {
   const Period ours = recent_load(), theirs = other.recent_load();
   const Duration our_trip = std::max(distance_, kBusyRoundTripMin);
   const Duration their_trip = std::clamp(other.distance_, kBusyRoundTripMin, our_trip);
-  return 2 * theirs.bytes > ours.bytes && delay(now) / our_trip > kOutpacedFactor * theirs.longest_delay / their_trip;
+  return 100 * theirs.bytes > kLikeLoadPercent * ours.bytes &&
+         delay(now) / our_trip > kOutpacedFactor * theirs.longest_delay / their_trip;
 }
 
 ProbeFrame DataPath::next_probe(const Situation& situation) {

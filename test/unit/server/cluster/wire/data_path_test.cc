@@ -156,7 +156,7 @@ TEST_CASE("a probe is given the time to pass the bytes that the socket has taken
 
 TEST_CASE("a busy path is late only if another one at a like distance carries a like load promptly") {
   const auto [bytes, prompt, distance_ms, late] = GENERATE(table<uint64_t, bool, uint64_t, bool>(
-      {{15'000, true, 70, true}, {15'000, false, 70, false}, {100, true, 70, false}, {15'000, true, 1, false}}));
+      {{15'000, true, 70, true}, {15'000, false, 70, false}, {10'000, true, 70, false}, {15'000, true, 1, false}}));
   ProbingPair narrow, other;
   narrow.distance = 70 * kMillisecond;
   narrow.other_bytes = 15'000;
