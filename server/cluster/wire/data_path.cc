@@ -14,10 +14,6 @@ constexpr uint64_t kBusyWindowBytes = 6000;
 constexpr Duration kBusyRoundTripMin = 3 * kMillisecond;
 constexpr uint64_t kSocketBufferBytes = 800'000;  // So much may count as sent, and still wait ahead of a probe.
 constexpr uint64_t kProvingBytes = 64U << 10U;    // So much data does not arrive in small packets alone.
-constexpr Duration kLongQueue = kSecond;
-constexpr Duration kLoadPeriod = 2 * kSecond;
-constexpr uint64_t kLikeLoadPercent = 95;  // With less load, an equally narrow path may have no queue at all.
-constexpr uint64_t kOutpacedFactor = 4;    // Equal connections differ by less through their luck with lost packets.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
 constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
@@ -65,7 +61,6 @@ void DataPath::judge(const Situation& situation) {
   if (now > flowed_at_ + peer_interval_ + kDataSilenceMax + 2 * situation.distance) stalled_ = true;
 
   if (situation.excused) excused_at_ = now;
-  record_load(situation);
   late_ = false;
   if (awaited_.empty()) return;
   const Awaited& oldest = awaited_.front();
@@ -73,42 +68,8 @@ void DataPath::judge(const Situation& situation) {
   const uint64_t moved = std::max(ahead, bytes_of(situation) - oldest.bytes);
   const uint64_t round_trips = (now - oldest.sent_at) / std::max(situation.distance, kBusyRoundTripMin);
   late_ = now > std::max(oldest.sent_at, excused_at_) + kProbeLateAfter + 2 * situation.distance &&
-          (situation.outpaced || moved < round_trips * kBusyWindowBytes);
+          moved < round_trips * kBusyWindowBytes;
   if (late_) late_at_ = now;
-}
-
-void DataPath::record_load(const Situation& situation) {
-  if (situation.now >= periods_.front().began_at + kLoadPeriod) {
-    std::shift_right(periods_.begin(), periods_.end(), 1);
-    periods_.front() = {.began_at = situation.now};
-  }
-  Period& period = periods_.front();
-  const uint64_t bytes = bytes_of(situation);
-  if (!situation.excused && recorded_bytes_ != 0) period.bytes += bytes - std::min(bytes, recorded_bytes_);
-  period.longest_delay = std::max(period.longest_delay, delay(situation.now));
-  recorded_bytes_ = bytes;
-  distance_ = situation.distance;
-}
-
-DataPath::Period DataPath::recent_load() const {
-  Period sum{.began_at = periods_.back().began_at};
-  for (const Period& period : periods_) {
-    sum.bytes += period.bytes;
-    sum.longest_delay = std::max(sum.longest_delay, period.longest_delay);
-  }
-  return sum;
-}
-
-bool DataPath::has_long_queue(Instant now) const { return delay(now) > kLongQueue; }
-
-// Clients wait for the slowest path, so a better one does not carry more. It only carries its share sooner.
-bool DataPath::is_outpaced_by(const DataPath& other, Instant now) const {
-  if (!has_long_queue(now)) return false;
-  const Period ours = recent_load(), theirs = other.recent_load();
-  const Duration our_trip = std::max(distance_, kBusyRoundTripMin);
-  const Duration their_trip = std::clamp(other.distance_, kBusyRoundTripMin, our_trip);
-  return 100 * theirs.bytes > kLikeLoadPercent * ours.bytes &&
-         delay(now) / our_trip > kOutpacedFactor * theirs.longest_delay / their_trip;
 }
 
 ProbeFrame DataPath::next_probe(const Situation& situation) {

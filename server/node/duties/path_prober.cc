@@ -46,9 +46,6 @@ void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
   const uint32_t rounds = state_.rest_rounds();
   const Traffic bulk = env_.data->traffic(report.node, Channel::kBulk);
   const Traffic large = env_.data->traffic(report.node, Channel::kLarge);
-  const auto outpaces = [&](const auto& other) {
-    return state_.reaches(other.first) && peer.path.is_outpaced_by(other.second.path, now);
-  };
   const DataPath::Situation situation{
       .now = now,
       .traffic = env_.data->traffic(report.node, Channel::kData),
@@ -59,8 +56,7 @@ void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
       .padded_interval = std::max(kPaddedIntervalMin, kPaddedIntervalPerPeer * state_.liveness.size()),
       .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
       .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
-      .probes_side_channels = state_.liveness.size() <= kSideProbedPeersMax,
-      .outpaced = peer.path.has_long_queue(now) && std::ranges::any_of(peers_, outpaces)};
+      .probes_side_channels = state_.liveness.size() <= kSideProbedPeersMax};
   if (!takes_probes) return peer.path.pause(situation);
   for (const ProbeFrame& frame : peer.path.tick(situation)) env_.data->send(report.node, frame.channel, frame.encode());
 }

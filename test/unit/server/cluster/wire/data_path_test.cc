@@ -37,8 +37,7 @@ struct ProbingPair {
                           .padded_interval = 4 * kSecond,
                           .excused = excused,
                           .misses_our_data = peer.path.stalled(),
-                          .probes_side_channels = true,
-                          .outpaced = outpaced});
+                          .probes_side_channels = true});
   }
   void deliver(const ProbeFrame& sent, End& from, End& to, bool answered) const {
     const std::string frame = sent.encode();
@@ -55,7 +54,7 @@ struct ProbingPair {
   std::function<bool(const ProbeFrame&)> passes = [](const ProbeFrame&) { return true; };
   uint64_t other_bytes = 0;  // So many bytes of other frames arrive with each tick.
   Duration distance = 0;
-  bool excused = false, outpaced = false;
+  bool excused = false;
 };
 
 bool no_probe_passes(const ProbeFrame& /*probe*/) { return false; }
@@ -152,23 +151,4 @@ TEST_CASE("a probe is given the time to pass the bytes that the socket has taken
   CHECK_FALSE(pair.one.path.late());
   pair.run(6 * kSecond);
   CHECK(pair.one.path.late());
-}
-
-TEST_CASE("a busy path is late only if another one at a like distance carries a like load promptly") {
-  const auto [bytes, prompt, distance_ms, late] = GENERATE(table<uint64_t, bool, uint64_t, bool>(
-      {{15'000, true, 70, true}, {15'000, false, 70, false}, {10'000, true, 70, false}, {15'000, true, 1, false}}));
-  ProbingPair narrow, other;
-  narrow.distance = 70 * kMillisecond;
-  narrow.other_bytes = 15'000;
-  narrow.passes = no_probe_passes;
-  other.distance = distance_ms * kMillisecond;
-  other.other_bytes = bytes;
-  other.passes = no_probe_passes;
-  other.run(200 * kMillisecond);
-  if (prompt) other.passes = [](const ProbeFrame&) { return true; };
-  other.run(2800 * kMillisecond);
-  narrow.run(3 * kSecond);
-  narrow.outpaced = narrow.one.path.is_outpaced_by(other.one.path, narrow.now);
-  narrow.run(DataPath::kInterval);
-  CHECK(narrow.one.path.late() == late);
 }
