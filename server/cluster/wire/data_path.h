@@ -2,8 +2,7 @@
 // their own, so they say nothing about these. It sends no frames itself and has no clock.
 //
 // A full queue is no fault. So the path counts as stalled only if no bytes arrive, and as late only if it moves few
-// in each round trip, or the path to another peer does clearly better. Both judgements are suspended while either range
-// loop lags.
+// in each round trip. Both judgements are suspended while either range loop lags.
 #pragma once
 
 #include <array>
@@ -30,7 +29,6 @@ class DataPath {
     bool excused = false;
     bool misses_our_data = false;       // The peer says so in its findings.
     bool probes_side_channels = false;  // Probes open these connections even if nothing else needs them.
-    bool outpaced = false;              // is_outpaced_by() holds for the path to some other peer.
   };
 
   static constexpr Duration kInterval = 250 * kMillisecond;  // The shortest time between two probes.
@@ -48,9 +46,6 @@ class DataPath {
   bool late() const { return late_; }        // The oldest probe that awaits its answer is overdue.
   // How long frames have lately taken to the peer and back, whatever the cause.
   Duration delay(Instant now) const;
-  bool has_long_queue(Instant now) const;  // Only such a path can be outpaced.
-  // Whether the other path has lately carried a like load with far less delay, and the distances do not explain that.
-  bool is_outpaced_by(const DataPath& other, Instant now) const;
   // Whether the connections of Channel::kBulk or Channel::kLarge keep failing, while probes on them get no answer.
   bool blocked(Channel channel) const { return sides_[side_index(channel)].blocked; }
   // Whether no connection of that channel has failed since the last answer to a probe on it.
@@ -61,11 +56,6 @@ class DataPath {
   struct Awaited {
     Instant sent_at = 0;
     uint64_t bytes = 0;  // The traffic in both directions until then.
-  };
-  struct Period {
-    Instant began_at = 0;
-    uint64_t bytes = 0;  // The traffic in both directions during the period.
-    Duration longest_delay = 0;
   };
   struct SideChannel {
     Channel channel = Channel::kBulk;
@@ -78,8 +68,6 @@ class DataPath {
   static size_t side_index(Channel channel) { return channel == Channel::kBulk ? 0 : 1; }
 
   void judge(const Situation& situation);
-  void record_load(const Situation& situation);
-  Period recent_load() const;
   ProbeFrame next_probe(const Situation& situation);
 
   // These members describe the direction from the peer to this node.
@@ -98,11 +86,6 @@ class DataPath {
   bool wants_padding_ = true;
   bool late_ = false;
   std::array<SideChannel, 2> sides_ = {{{.channel = Channel::kBulk}, {.channel = Channel::kLarge}}};
-
-  // These members serve the comparison with other paths.
-  std::array<Period, 4> periods_ = {};  // The newest comes first.
-  uint64_t recorded_bytes_ = 0;
-  Duration distance_ = 0;
 };
 
 }  // namespace cairn::server
