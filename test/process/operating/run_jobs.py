@@ -149,7 +149,7 @@ def every_202_has_a_job(workspace):
 def overtaken_jobs(workspace):
     cluster = Cluster(workspace.path, 3, QUIET).start()
     first = cluster.nodes[0]
-    fill(first)
+    fill(first, 160)  # The rate limit delays a snapshot only after its first chunk of 256 KiB.
     new = id_of(join(cluster, QUIET))
     set_everywhere(first, "cluster.snapshot_bytes_per_second", "16KiB")
     move = accept(first, "POST", "/v1/ranges/1/move", {"from": 2, "to": new})
