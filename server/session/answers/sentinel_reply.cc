@@ -8,6 +8,7 @@
 #include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/sentinel_view.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -16,10 +17,10 @@ using SentinelFields = std::vector<std::pair<std::string_view, std::string>>;
 
 // A node that advertises a wildcard is best reached where this client has reached it. But all sentinels must name the
 // same address for a shared master, so they use that host only if the whole cluster runs on it.
-SentinelView sentinel_view_for(const ConnectionCall& call) {
-  SentinelView view = call.hub.sentinel_view ? call.hub.sentinel_view(call.client.listener_kind()) : SentinelView();
+SentinelView sentinel_view_for(const SessionHub& hub, const ClientState& client) {
+  SentinelView view = hub.sentinel_view ? hub.sentinel_view(client.listener_kind()) : SentinelView();
   const SentinelNode* self = view.find(view.self);
-  const std::string& reached = call.client.local_address;
+  const std::string& reached = client.local_address;
   if (self == nullptr || !self->host_is_guessed || !reached.contains(':')) return view;
   const std::string own_host = self->host;
   const auto is_here = [&](const SentinelNode& node) { return node.host_is_guessed && node.host == own_host; };
@@ -117,13 +118,15 @@ void write_master_address(const SentinelNode* master, RespWriter& reply) {
   reply.bulk(std::to_string(master->port));
 }
 
-}  // namespace
+struct SentinelQuestion {
+  std::string subcommand, master_name;
+  int proto = 2;
+};
 
-void answer_sentinel(const ConnectionCall& call) {
-  const std::string_view subcommand = call.subcommand_name();
-  const SentinelView view = sentinel_view_for(call);
-  const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
-  RespWriter& reply = call.reply;
+void write_sentinel_answer(const SessionHub& hub, const ClientState& client, const SentinelView& view,
+                           const SentinelQuestion& question, RespWriter& reply) {
+  const std::string_view subcommand = question.subcommand;
+  const std::vector<std::string_view> names = sentinel_names(hub.settings.sentinel_names);
   if (subcommand == "MYID") {
     const SentinelNode* self = view.find(view.self);
     if (self == nullptr || view.self.value == 0)
@@ -132,18 +135,52 @@ void answer_sentinel(const ConnectionCall& call) {
   }
   if (subcommand == "MASTERS") {
     // Tools such as Redis Insight take a server that answers this for a sentinel without data.
-    if (call.hub.settings.sentinel_names.empty() && !call.client.sentinel_port)
+    if (hub.settings.sentinel_names.empty() && !client.sentinel_port)
       return reply.error("ERR this node lists no masters until cluster.sentinel_names is set, for example to mymaster");
     reply.array(names.size());
     for (const std::string_view name : names) write_master(view, name, reply);
     return;
   }
-  const bool known = std::ranges::find(names, call.argv[2]) != names.end();
+  const bool known = std::ranges::find(names, question.master_name) != names.end();
   if (subcommand == "GET-MASTER-ADDR-BY-NAME") return write_master_address(known ? view.master() : nullptr, reply);
   if (!known) return reply.error("ERR No such master with that name; add it to cluster.sentinel_names");
-  if (subcommand == "MASTER") return write_master(view, call.argv[2], reply);
-  if (subcommand == "SENTINELS") return write_sentinels(view, distance_of_sentinel_ports(view, call.client), reply);
+  if (subcommand == "MASTER") return write_master(view, question.master_name, reply);
+  if (subcommand == "SENTINELS") return write_sentinels(view, distance_of_sentinel_ports(view, client), reply);
   write_replicas(view, subcommand == "SLAVES", reply);
+}
+
+bool expects_failover(const SentinelView& view) { return view.master() != nullptr && !view.master()->serves(); }
+
+// A client that has lost its master asks at once, before the successor is recorded. If it got the old master again, it
+// would back off for much longer than the failover takes: Celery waits for two seconds.
+void answer_after_failover(SessionHub& hub, uint64_t id, const SentinelQuestion& question, Duration waited,
+                           const ReplyDone& done) {
+  constexpr Duration kLookEvery = 10 * kMillisecond, kWaitMax = 700 * kMillisecond;
+  hub.run_after(kLookEvery, [&hub, id, question, waited, done] {
+    const Session* session = hub.find(id);
+    if (session == nullptr) return;
+    const SentinelView view = sentinel_view_for(hub, session->client());
+    if (expects_failover(view) && waited < kWaitMax)
+      return answer_after_failover(hub, id, question, waited + kLookEvery, done);
+    std::string text;
+    RespWriter reply(text, question.proto);
+    write_sentinel_answer(hub, session->client(), view, question, reply);
+    done(text);
+  });
+}
+
+}  // namespace
+
+void answer_sentinel(const ConnectionCall& call) {
+  const SentinelView view = sentinel_view_for(call.hub, call.client);
+  const SentinelQuestion question{std::string(call.subcommand_name()),
+                                  std::string(call.argv.size() > 2 ? call.argv[2] : ""), call.reply.proto()};
+  const bool asks_for_master = question.subcommand.contains("MASTER");
+  if (!asks_for_master || call.late == nullptr || !expects_failover(view))
+    return write_sentinel_answer(call.hub, call.client, view, question, call.reply);
+  call.answer_later([&hub = call.hub, id = call.client.id, question](const ReplyDone& done) {
+    answer_after_failover(hub, id, question, 0, done);
+  });
 }
 
 // A sentinel has no data, so the sections about them are left out.
@@ -153,7 +190,7 @@ void answer_sentinel_info(const ConnectionCall& call) {
   if (sections.empty()) sections.emplace_back().first = "server";
   sections[0].second.emplace_back("redis_mode", "sentinel");
 
-  const SentinelView view = sentinel_view_for(call);
+  const SentinelView view = sentinel_view_for(call.hub, call.client);
   const SentinelNode master = master_or_self(view);
   const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
   auto& masters = sections.emplace_back("sentinel", InfoSections::value_type::second_type()).second;

@@ -97,6 +97,14 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   CHECK(c.take(listener) == c.switched("one", next));
 }
 
+TEST_CASE("a question during a failover is answered with the new master", "[sentinel]") {
+  Sentinels c;
+  c.h.stop("one:7379");
+  const SessionHub& hub = c.nodes[2]->node->data_plane().router().hub();
+  REQUIRE(c.h.run_until([&] { return !hub.sentinel_view({}).master()->serves(); }));
+  CHECK(c.master_of(2) == c.address(c.successor()));
+}
+
 TEST_CASE("the master stays when another node or a single link fails", "[sentinel]") {
   Sentinels c;
   Session& listener = c.listener(1);
