@@ -152,7 +152,7 @@ void write_sentinel_answer(const SessionHub& hub, const ClientState& client, con
 bool expects_failover(const SentinelView& view) { return view.master() != nullptr && !view.master()->serves(); }
 
 // A client that has lost its master asks at once, before the successor is recorded. If it got the old master again, it
-// would back off for much longer than the failover takes: Celery waits for two seconds.
+// would back off for much longer than the failover takes: node-redis waits for a second.
 void answer_after_failover(SessionHub& hub, uint64_t id, const SentinelQuestion& question, Duration waited,
                            const ReplyDone& done) {
   constexpr Duration kLookEvery = 10 * kMillisecond, kWaitMax = 700 * kMillisecond;
