@@ -61,11 +61,11 @@ std::string user_of(const Session* session) {
 
 size_t hash_of_key(std::string_view key) { return std::hash<std::string_view>()(key); }
 
-void note_reading(ClientTracking::Mode& mode, const Session& session, uint64_t sequence, std::string_view key) {
+void note_reading(ClientTracking::Mode& mode, Session& session, uint64_t sequence, std::string_view key) {
   auto& order = mode.reading_order;
-  for (; !order.empty() && !session.owes_reply(order.front().second); order.pop_front()) {
+  for (; !order.empty() && !session.pushes().owes_reply(order.front().second); order.pop_front()) {
     const auto last = mode.reading.find(order.front().first);
-    if (last != mode.reading.end() && !session.owes_reply(last->second)) mode.reading.erase(last);
+    if (last != mode.reading.end() && !session.pushes().owes_reply(last->second)) mode.reading.erase(last);
   }
   mode.reading[order.emplace_back(hash_of_key(key), sequence).first] = sequence;
 }
@@ -134,7 +134,7 @@ void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view 
   Mode& mode = modes_.at(session);
   mode.told_all = 0;
   if (mode.broadcast) {
-    if (const Session* reader = hub_.find(session)) note_reading(mode, *reader, sequence, key);
+    if (Session* reader = hub_.find(session)) note_reading(mode, *reader, sequence, key);
     return;
   }
   const auto [entry, is_new] = readers_.try_emplace(std::string(key));
@@ -220,7 +220,7 @@ bool ClientTracking::tell_writer(const Change& change) {
   for (const std::string& prefix : mode->prefixes) {
     const Keys keys = with_prefix(all, prefix);
     if (const auto named = readable(*session, keys, kept))
-      session->push_behind(last_read_of(*mode, keys), invalidation(3, *named));
+      session->pushes().send_behind(last_read_of(*mode, keys), invalidation(3, *named));
   }
   return true;
 }
@@ -230,16 +230,16 @@ void ClientTracking::tell_reading_writer(Session& session, const std::string& ke
   if (entry == readers_.end() || !entry->second.contains(session.id())) return;
   const uint64_t sequence = entry->second.at(session.id());
   const std::string_view keys[] = {key};
-  session.push_behind(sequence, invalidation(3, keys));
+  session.pushes().send_behind(sequence, invalidation(3, keys));
   // tell_readers() removes an empty entry.
-  if (!session.owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
+  if (!session.pushes().owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
 }
 
 // Such a command runs alone, so its connection reads nothing now.
 void ClientTracking::tell_flushers() {
   for (auto& [id, mode] : modes_) {
     Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;
-    if (session == nullptr || !session->owes_reply(*mode.flush)) continue;
+    if (session == nullptr || !session->pushes().owes_reply(*mode.flush)) continue;
     invalidate(*session, {}, false);
     ++mode.told_all;
   }
@@ -256,7 +256,7 @@ void ClientTracking::tell_readers(const std::string& key, const Change& change) 
     const Mode* mode = find(id);
     if (session == nullptr || mode == nullptr || mode->broadcast) return true;
     if (is_spared(id, change)) return false;
-    const bool reading = session->owes_reply(sequence);
+    const bool reading = session->pushes().owes_reply(sequence);
     const std::string_view keys[] = {key};
     invalidate(*session, keys, reading);
     return !reading;
@@ -292,7 +292,7 @@ void ClientTracking::all_changed() {
 void ClientTracking::invalidate(Session& session, Keys keys, bool behind_replies) {
   const uint64_t target = modes_.at(session.id()).redirect;
   if (target == 0) {
-    if (session.client().proto == 3) session.push(invalidation(3, keys), behind_replies);
+    if (session.client().proto == 3) session.pushes().send(invalidation(3, keys), behind_replies);
     return;
   }
   Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
@@ -313,7 +313,7 @@ bool ClientTracking::redirected(uint64_t target, Keys keys) {
   Session* session = hub_.find(target);
   if (session == nullptr) return false;
   if (session->client().proto == 3 || session->client().subscribed)
-    session->push(invalidation(session->client().proto, keys), true);
+    session->pushes().send(invalidation(session->client().proto, keys), true);
   return true;
 }
 
@@ -328,7 +328,7 @@ void ClientTracking::redirect_broken(uint64_t id, uint64_t target) {
   push.push(2);
   push.bulk("tracking-redir-broken");
   push.integer(static_cast<int64_t>(target));
-  session->push(text, true);
+  session->pushes().send(text, true);
 }
 
 }  // namespace cairn::server

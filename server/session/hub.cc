@@ -132,6 +132,13 @@ void SessionHub::unpause() {
   resume_postponed();
 }
 
+void SessionHub::resume(uint64_t id) const {
+  Session* session = find(id);
+  if (session == nullptr) return;
+  session->resume();
+  notify_owner(id);
+}
+
 void SessionHub::resume_postponed() {
   for (Session* session : in_order()) {
     if (!session->postponed()) continue;

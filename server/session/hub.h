@@ -21,11 +21,11 @@
 #include "server/commands/command.h"
 #include "server/resp/long_command.h"
 #include "server/session/cluster_client_detector.h"
-#include "server/session/input_buffer.h"
 #include "server/session/large_commands.h"
 #include "server/session/listeners.h"
 #include "server/session/parts/command_stats.h"
 #include "server/session/parts/cross_slot_scripts.h"
+#include "server/session/parts/input_buffer.h"
 #include "server/session/parts/latency.h"
 #include "server/session/parts/script_cache.h"
 #include "server/session/parts/slow_log.h"
@@ -141,6 +141,7 @@ class SessionHub {
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
   void resume_postponed();
+  void resume(uint64_t id) const;  // Resumes the postponed command of one session, unless the client is gone.
   bool paused() const { return pause_ != PauseMode::kNone; }
   bool pauses_all() const { return pause_ == PauseMode::kAll; }
   bool pauses(const CommandSpec& spec) const {

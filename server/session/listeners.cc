@@ -112,7 +112,7 @@ void Listeners::end_moved_channels() {
     steps += sessions.size();
     const std::string moved = name;  // The entry goes with its last subscriber.
     for (const uint64_t id : std::vector(sessions.begin(), sessions.end())) {
-      if (Session* session = hub_.find(id)) session->channel_moved(moved);
+      if (Session* session = hub_.find(id)) session->pushes().channel_moved(moved);
     }
   }
   looks_later_ = channel != channels.end();
@@ -138,7 +138,7 @@ void Listeners::deliver() {
       tracking.take(notice);
     } else {
       for (const uint64_t id : monitors_) {
-        if (Session* session = hub_.find(id)) session->push(notice.data, true);
+        if (Session* session = hub_.find(id)) session->pushes().send(notice.data, true);
       }
     }
   }
@@ -174,7 +174,7 @@ void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, con
       for (const std::string_view word : words) push.bulk(word);
       bytes = SharedBytes(std::move(text));
     }
-    session->push(bytes.view(), true, bytes.size() >= kSharedFrom ? &bytes : nullptr);
+    session->pushes().send(bytes.view(), true, bytes.size() >= kSharedFrom ? &bytes : nullptr);
   }
 }
 

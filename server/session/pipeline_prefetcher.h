@@ -4,7 +4,7 @@
 
 #include <array>
 
-#include "server/session/input_buffer.h"
+#include "server/session/parts/input_buffer.h"
 #include "server/session/parts/key_locator.h"
 
 namespace cairn::server {

@@ -69,6 +69,8 @@ class CommandSender {
   void await_replies() {
     if (barrier_.kind < Barrier::Kind::kHeld) barrier_.kind = Barrier::Kind::kAlone;
   }
+  // Whether a barrier is raised, and the replies that it waits for have not all come.
+  bool awaits_replies() const { return barrier_.kind != Barrier::Kind::kNone && !replies_.empty(); }
   const CommandPrefixes& prefixes() const { return prefixes_; }
   void set_prefixes(CommandPrefixes prefixes) { prefixes_ = prefixes; }
   TracedCommand& traced() { return traced_; }

@@ -21,6 +21,9 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
       scatter_(sender_, sink, replies_, accounts_),
       transactions_(client_, sink, sender_, replies_, accounts_, options_.limits.parser.command_bytes_max),
       upload_(id, sink, parser_, input_, hub_.slow_upload_bytes, hub_.slow_upload_bytes_max),
+      admission_(client_, sink, input_, replies_, sender_, transactions_, login_),
+      dispatcher_(client_, sink, options_.stats, parser_, input_, accounts_, replies_, sender_, scatter_, transactions_,
+                  admission_),
       created_(accounts_.last_input()) {
   client_.id = id;
   client_.peer_address = std::move(options_.peer_address);
@@ -42,8 +45,7 @@ void Session::take_over(ClientState client, const Queued& queued) {
   if (!login_.follow_table()) return;
   for (const std::vector<std::string>& words : queued) {
     const std::vector<std::string_view> argv(words.begin(), words.end());
-    client_.skip_next = !client_.replies_off;
-    execute(look_up(argv));
+    dispatcher_.queue_again(look_up(argv));
   }
 }
 
@@ -63,14 +65,19 @@ void Session::input_filled(size_t bytes) {
 }
 
 void Session::on_client_end(bool gave_up) {
-  client_gave_up_ = client_gave_up_ || gave_up;
-  if (std::exchange(client_ended_, true)) return;
+  const bool had_ended = admission_.client_ended();
+  admission_.note_client_end(gave_up);
+  if (had_ended) return;
   sink_.client_closed(client_.id);
   stop_blocking();
   if (client_.closing) return;
   if (upload_.wanted()) refuse_room();
   resume();
   process();
+}
+
+size_t Session::memory_bytes() const {
+  return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
 }
 
 // A message that many connections wait for is in memory once, so it is measured and not reserved.
@@ -89,53 +96,6 @@ void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   if (has_work() || upload_.has_begun()) process();
 }
 
-void Session::push(std::string_view bytes, bool behind_replies, const SharedBytes* shared) {
-  if (client_.closing) return;
-  const uint64_t limit = hub_.settings.listener_output_hard;
-  if (limit != 0 && !output_.empty() && pending_bytes() + bytes.size() > limit) {
-    hub_.limits.output_buffer.add();
-    kill();
-  } else if (behind_replies && !replies_.empty() && sender_.barrier() != Barrier::Kind::kBlocked) {
-    replies_.append_behind(bytes);
-  } else if (shared != nullptr) {
-    output_.append(*shared);
-  } else {
-    output_.tail().append(bytes);
-    output_.set_aside();
-  }
-  hub_.notify_owner(client_.id);
-}
-
-void Session::push_behind(uint64_t sequence, std::string_view bytes) {
-  if (sender_.barrier() == Barrier::Kind::kBlocked) return push(bytes, false);
-  replies_.append_behind(sequence, bytes);
-}
-
-void Session::channel_moved(const std::string& channel) {
-  const MovedChannel handling = moved_channel_handling(client_);
-  if (handling == MovedChannel::kKeep || sink_.redirect_mode() == RedirectMode::kNever || !of_cluster_client()) return;
-  if (handling == MovedChannel::kDisconnect) {
-    client_.closing = true;
-    return hub_.notify_owner(id());
-  }
-  hub_.listeners.unsubscribe(id(), Topic::kShardChannel, channel);
-  const auto count = [&](Topic topic) { return hub_.listeners.subscriptions().of(id(), topic).size(); };
-  client_.subscribed = count(Topic::kChannel) + count(Topic::kPattern) + count(Topic::kShardChannel) > 0;
-  std::string text;
-  RespWriter notice(text, client_.proto);
-  notice.push(3);
-  notice.bulk("sunsubscribe");
-  notice.bulk(channel);
-  notice.integer(static_cast<int64_t>(count(Topic::kShardChannel)));
-  push(text, true);
-}
-
-void Session::stop_blocking() {
-  may_block_ = false;
-  if (sender_.barrier() == Barrier::Kind::kBlocked)
-    sink_.unblock(client_.id, client_ended_ ? Unblock::kClosed : Unblock::kTimeout);
-}
-
 void Session::kill() {
   client_.closing = client_.killed = true;
   on_close();
@@ -149,7 +109,7 @@ void Session::trim() {
 }
 
 void Session::resume() {
-  if (std::exchange(postponed_, false)) process();
+  if (admission_.resume()) process();
 }
 
 void Session::on_output_sent() {
@@ -207,7 +167,7 @@ void Session::process() {
 // One command.
 [[gnu::always_inline]] inline bool Session::step(PreparedRun& run) {
   if (sender_.barrier() != Barrier::Kind::kNone && replies_.empty()) {
-    if (sender_.barrier() == Barrier::Kind::kHeld) return run_held();
+    if (sender_.barrier() == Barrier::Kind::kHeld) return dispatcher_.handle_held();
     sender_.lift_barrier();
   }
   parser_.set_authenticated(client_.authenticated);
@@ -220,8 +180,8 @@ void Session::process() {
       command_bytes_ = prepared->bytes;
       const bool has_key = prepared->slot != PreparedRun::kNoSlot;
       if (has_key) sender_.places().know_slot(prepared->words[1], prepared->slot);
-      const bool admitted =
-          admit(has_key ? Invocation{prepared->spec, nullptr, parser_.argv()} : look_up(parser_.argv()));
+      const bool admitted = dispatcher_.handle(
+          has_key ? Invocation{prepared->spec, nullptr, parser_.argv()} : look_up(parser_.argv()), command_bytes_);
       sender_.places().know_slot({}, 0);
       if (admitted && !scatter_.under_way()) consume_command();
       return admitted;
@@ -230,7 +190,7 @@ void Session::process() {
   const RequestParser::Step step = parser_.next(input_.view());
   command_bytes_ = step.consumed;
   if (step.status == ParseStatus::kCommand) {
-    if (!admit(look_up(parser_.argv()))) return false;
+    if (!dispatcher_.handle(look_up(parser_.argv()), command_bytes_)) return false;
     if (scatter_.under_way()) return true;
   } else if (step.status == ParseStatus::kTooLarge) {
     sender_.refuse("ERR command too large: the limit is " + std::to_string(options_.limits.parser.command_bytes_max) +
@@ -243,7 +203,7 @@ void Session::process() {
   }
   consume_command();
   if (step.status != ParseStatus::kNeedMore) return true;
-  if (!upload_.seek_room() || !client_ended_) return false;
+  if (!upload_.seek_room() || !admission_.client_ended()) return false;
   refuse_room();  // what comes behind the command is read
   return true;
 }

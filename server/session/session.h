@@ -9,11 +9,12 @@
 #include <string_view>
 #include <vector>
 
+#include "server/session/command_dispatcher.h"
 #include "server/session/large_commands.h"
-#include "server/session/lazy_keyspaces.h"
 #include "server/session/login_check.h"
 #include "server/session/parts/output_buffer.h"
 #include "server/session/pipeline_prefetcher.h"
+#include "server/session/push_sender.h"
 #include "server/session/scatter_gather.h"
 #include "server/session/session_transaction.h"
 
@@ -89,16 +90,10 @@ class Session {
   // sink before it returns. A sequence that is unknown or was answered before is ignored. `at` is its time, or 0.
   void deliver(uint64_t sequence, std::string_view bytes, Instant at = 0);
 
-  // A message or an invalidation, never while a command of this connection runs. `shared` has the same bytes, or is
-  // null. A client that has not taken client.pubsub_hard_bytes is killed.
-  void push(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
-  // An invalidation leaves right behind that reply, or behind the next one if that has left. Requires:
-  // outstanding_commands().
-  void push_behind(uint64_t sequence, std::string_view bytes);
-  bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest() || sender_.traced().holds(sequence); }
+  PushSender& pushes() { return pushes_; }
 
   // True: read nothing more from the client for now.
-  bool paused() const { return loaded() || awaits_replies() || yields_ || lookahead_.awaits_blocks(); }
+  bool paused() const { return loaded() || sender_.awaits_replies() || yields_ || lookahead_.awaits_blocks(); }
   // True: commands that were read wait until output() has left.
   bool resting() const {
     return output_.size() >= options_.limits.output_rest && !input_.empty() &&
@@ -106,7 +101,7 @@ class Session {
   }
   // True: nothing is to be answered or sent, whatever else may come.
   bool idle() const {
-    return replies_.empty() && output_.empty() && !postponed_ && !yields_ && !lookahead_.awaits_blocks();
+    return replies_.empty() && output_.empty() && !postponed() && !yields_ && !lookahead_.awaits_blocks();
   }
   // Gives back what an idle connection keeps for the next command.
   void trim();
@@ -123,26 +118,22 @@ class Session {
   void on_close();
 
   // A command waits for the end of a CLIENT PAUSE.
-  bool postponed() const { return postponed_; }
+  bool postponed() const { return admission_.postponed(); }
   void resume();
-  bool blocked() const { return sender_.barrier() == Barrier::Kind::kBlocked || postponed_; }
+  bool blocked() const { return sender_.barrier() == Barrier::Kind::kBlocked || postponed(); }
   // The node stops: blocking commands end as if their time was over.
-  void stop_blocking();
+  void stop_blocking() { dispatcher_.stop_blocking(); }
 
   size_t pending_bytes() const { return output_.size() + replies_.held_bytes(); }
   size_t outstanding_commands() const { return replies_.size(); }
   size_t input_bytes() const { return input_.size(); }
   // Buffers of this connection.
-  size_t memory_bytes() const {
-    return sizeof(Session) + input_.capacity() + parser_.taken() + output_.capacity() + replies_.held_bytes();
-  }
+  size_t memory_bytes() const;
   // Returns how much of memory_bytes() the session has reserved itself, for large replies that have not left.
   size_t recount_replies();
   LoginCheck& login() { return login_; }
   const LoginCheck& login() const { return login_; }
   bool of_cluster_client() const { return is_cluster_client(client_, sink_); }
-  // The slot of the channel has gone to another node. See moved_channel_handling().
-  void channel_moved(const std::string& channel);
   Instant last_input() const { return accounts_.last_input(); }
   Instant now() const { return sink_.now(); }
   Instant created() const { return created_; }
@@ -153,29 +144,21 @@ class Session {
   bool loaded() const {
     return replies_.size() >= options_.limits.outstanding_commands_max ||
            replies_.expected_bytes() >= options_.limits.expected_bytes_max ||
-           pending_bytes() >= options_.limits.pending_bytes_max || postponed_ || upload_.waits() ||
+           pending_bytes() >= options_.limits.pending_bytes_max || postponed() || upload_.waits() ||
            (!replies_.empty() && sink_.crowded());
   }
-  bool awaits_replies() const { return sender_.barrier() != Barrier::Kind::kNone && !replies_.empty(); }
   bool has_work() const { return !input_.empty() || sender_.barrier() == Barrier::Kind::kHeld; }
   bool may_run() const {
     return !client_.closing && !loaded() && !resting() &&
-           (!awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
+           (!sender_.awaits_replies() || sender_.barrier() <= Barrier::Kind::kAcross);
   }
   void process();
   bool step(PreparedRun& run);  // false: nothing more can be done now
   void consume_command();
   void leave_room() {
-    if (upload_.has_begun()) upload_.leave_room(replies_.empty() && !postponed_ && !scatter_.under_way());
+    if (upload_.has_begun()) upload_.leave_room(replies_.empty() && !postponed() && !scatter_.under_way());
   }
   void refuse_room();
-  // session_admission.cc
-  bool admit(Invocation command);
-  bool run_held();
-  std::string_view await_keyspace(const Invocation& command, bool has_token);
-  void execute(const Invocation& sent, std::string_view refusal = {});
-  void dispatch(const Invocation& command);
-  void take_way(const Invocation& command);
 
   CommandSink& sink_;
   SessionHub& hub_;  // the sink's
@@ -192,19 +175,15 @@ class Session {
   LargeCommandUpload upload_;
   PipelinePrefetcher lookahead_{input_, sender_.places(), client_, sink_};
   LoginCheck login_{*this, client_, sink_, sender_};
-  LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
+  CommandAdmission admission_;
+  CommandDispatcher dispatcher_;
+  PushSender pushes_{*this, client_, sink_, sender_, replies_, output_};
 
   MemoryReservation reply_memory_;
   const Instant created_;
   size_t command_bytes_ = 0;  // at the front of the input
   bool processing_ = false;
-  bool postponed_ = false;
-  bool client_ended_ = false;
-  bool client_gave_up_ = false;
   bool yields_ = false;
-  bool may_block_ = true;
-  const CommandSpec* last_command_ = nullptr;
-  const SubcommandSpec* last_subcommand_ = nullptr;
 };
 
 }  // namespace cairn::server

@@ -11,6 +11,8 @@ namespace cairn::test {
 
 class LonePeers final : public server::Peers, public server::ClusterWideValues {
  public:
+  Currency metadata = Currency::kCurrent;
+
   uint32_t level() const override { return server::kBuildLevel; }
   NodeId self() const override { return {1}; }
   const server::SubscriberCounts& audience() const override { return audience_; }
@@ -28,7 +30,7 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
   void stamp(server::Notice&, uint64_t) override {}
   void kill_scripts(server::ReplyDone done) override { done(":0\r\n"); }
 
-  Currency currency() override { return Currency::kCurrent; }
+  Currency currency() override { return metadata; }
   std::string_view value(Name name) const override { return values_[name]; }
   const server::FunctionLibraries& libraries() override { return libraries_; }
   void change(Name name, Change change, server::ReplyDone done) override {

@@ -32,10 +32,11 @@ class MemorySink final : public server::CommandSink {
     rows.audience = &peers.audience();
   }
 
-  uint32_t level() const override { return server::kBuildLevel; }
+  uint32_t level() const override { return cluster_level; }
 
   MemoryRows rows;
   LonePeers peers;
+  uint32_t cluster_level = server::kBuildLevel;
   bool is_whole = false;
   server::RedirectMode redirect = server::RedirectMode::kAuto;
   bool late = false;  // replies wait in `queue` until the test hands them over

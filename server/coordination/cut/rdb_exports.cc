@@ -51,7 +51,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (session == nullptr || session->client().closing) return fail("ERR the connection is closed");
     if (!unsent_.empty() && session->output().empty() && session->outstanding_commands() == 1) {
       const SharedBytes bytes(std::exchange(unsent_, {}));
-      session->push(bytes.view(), false, &bytes);
+      session->pushes().send(bytes.view(), false, &bytes);
       sent_at_ = loop_.now();
     }
     if (complete_ && unreadable_keys_ != 0 && !framed()) {

@@ -334,7 +334,7 @@ std::string Session::client_line() const {
   line += " rbp=0 obl=" + std::to_string(output_.size());
   line += " oll=" + std::to_string(replies_.size()) + " omem=" + std::to_string(pending_bytes());
   line += " tot-mem=" + std::to_string(memory_bytes());
-  line += " events=r cmd=" + (last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_));
+  line += " events=r cmd=" + dispatcher_.last_command_name();
   line += " user=" + client_.login.user->name +
           " redir=" + (tracked != nullptr ? std::to_string(tracked->redirect) : "-1") +
           " resp=" + std::to_string(client_.proto);

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "server/session/input_buffer.h"
+#include "server/session/parts/input_buffer.h"
 
 using namespace cairn;
 using namespace cairn::server;

@@ -1,0 +1,324 @@
+#include "server/session/command_admission.h"
+
+#include <algorithm>
+
+#include "server/call/tokens.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/info/command_info.h"
+#include "server/commands/info/refusals.h"
+#include "server/commands/trace.h"
+#include "server/resp/error_texts.h"
+#include "server/session/parts/wording.h"
+#include "server/session/users/access_guard.h"
+
+namespace cairn::server {
+namespace {
+
+// One connection may have this many SCANs in progress. Each reply may take several MiB.
+constexpr size_t kScansAtOnce = 16;
+
+// Returns the consistency level that a CAIRN.WITH asks for, or nothing if the prefix is invalid or misplaced.
+std::optional<Consistency> prefixed_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
+  if (argv.size() < 3 || sink.level() < kConsistencyLevel) return std::nullopt;
+  const Invocation next = look_up(argv.subspan(2));
+  const CommandSpec* inner = behind_token(next).value_or(next).spec;
+  const SessionCommand kind = inner != nullptr ? inner->session : SessionCommand::kNone;
+  if (kind == SessionCommand::kWith || (client.transaction.open() && kind != SessionCommand::kExec))
+    return std::nullopt;
+  return parse_consistency(argv[1]);
+}
+
+// A prefix that is misplaced is not taken off. It then runs as a command of its own, and answers an error.
+[[gnu::noinline]] CommandPrefixes prefixes_of(const ClientState& client, CommandSink& sink, Invocation command) {
+  CommandPrefixes prefixes;
+  if (is_trace(*command.spec)) {
+    if (!command.has_arity() || !trace_objection(command, client, sink).empty()) return prefixes;
+    prefixes = {.traces = true, .words = 1};
+    command = behind_prefix(command);
+  }
+  if (is_prefix(command) && !is_once(*command.spec)) prefixes.with = prefixed_consistency(client, sink, command.argv);
+  if (prefixes.with) prefixes.words += 2;
+  return prefixes;
+}
+
+bool pause_holds(SessionHub& hub, const CommandSpec& spec, Argv argv) {
+  return hub.pauses(spec) &&
+         (hub.pauses_all() || spec.place != CommandPlace::kScript || !declares_no_writes(hub, spec, argv[1]));
+}
+
+// Requires: the command has its arity.
+bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& command) {
+  const auto holds = [&](const QueuedCommand& queued) {
+    std::vector<std::string_view> words;
+    return hub.pauses(*queued.spec) && read_words(queued.words, words) && pause_holds(hub, *queued.spec, words);
+  };
+  return pause_holds(hub, *command.spec, command.argv) ||
+         (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
+}
+
+// A subscriber of RESP2 could not tell other replies from messages.
+bool subscribers_may_run(const CommandSpec& spec) {
+  return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
+         spec.session == SessionCommand::kQuit || spec.session == SessionCommand::kReset;
+}
+
+// These are the commands of Redis Sentinel that its clients send.
+[[gnu::cold]] bool sentinels_answer(const CommandSpec& spec) {
+  constexpr auto kNames =
+      std::to_array<std::string_view>({"SENTINEL", "AUTH", "HELLO", "INFO", "ROLE", "CLIENT", "COMMAND"});
+  return subscribers_may_run(spec) || std::ranges::count(kNames, spec.name) != 0;
+}
+
+std::string unknown_command_text(Argv argv) {
+  if (const auto refusal = find_refusal(argv[0])) return std::string(*refusal);
+  // Arguments are shown until 128 bytes are together, each cut to what is left of them.
+  std::string arguments;
+  for (size_t i = 1; i < argv.size() && arguments.size() < 128; ++i) {
+    arguments += '\'';
+    arguments += until_zero(argv[i]).substr(0, 128 - (arguments.size() - 1));
+    arguments += "' ";
+  }
+  return std::string(kUnknownCommand) + " '" + std::string(until_zero(argv[0]).substr(0, 128)) +
+         "', with args beginning with: " + arguments;
+}
+
+// FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
+// refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
+// key.
+bool needs_metadata(const ClientState& client, CommandSink& sink, const SessionHub& hub, const Invocation& command,
+                    const CommandPrefixes& prefixes) {
+  const CommandSpec& spec = *command.spec;
+  const Argv argv = command.argv;
+  if (spec.form == CommandForm::kFunction) return true;
+  if (spec.session == SessionCommand::kSelect)
+    return argv.size() == 2 && sink.level() >= kKeyspacesLevel && !find_selection(sink, argv[1]);
+  if (hub.keyspaces.known || sink.level() < kKeyspacesLevel) return false;
+  if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
+  return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
+         client.transaction.open() || prefixes.with.has_value();
+}
+
+void take_off_token(IncomingCommand& incoming) {
+  if (const std::optional<Invocation> inner = behind_token(incoming.command)) {
+    incoming.command = *inner;
+    incoming.has_token = true;
+  }
+}
+
+}  // namespace
+
+auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
+  Verdict verdict = check_pipeline_order(incoming.command);
+  if (verdict == kRun) verdict = check_prefixes(incoming);
+  if (verdict == kRun) verdict = check_command_exists(incoming);
+  if (verdict == kRun) verdict = check_client_still_waits();
+  if (verdict == kRun) verdict = check_users_are_current(incoming.command);
+  if (verdict == kRun) verdict = check_client_pause(incoming);
+  if (verdict == kRun) verdict = check_metadata_is_current(incoming);
+  if (verdict == kRun) verdict = check_database_has_keyspace(incoming);
+  if (verdict == kRun) verdict = check_trace_can_begin(incoming);
+  return verdict == kRun ? check_allowed(incoming) : verdict;
+}
+
+// None of these checks waits.
+[[gnu::always_inline]] inline auto CommandAdmission::check_allowed(const IncomingCommand& incoming) -> Verdict {
+  Verdict verdict = check_subcommand_and_arity(incoming.command);
+  if (verdict == kRun) verdict = check_authenticated(incoming.command);
+  if (verdict == kRun) verdict = check_sentinel_port(incoming.command);
+  if (verdict == kRun) verdict = check_acl(incoming.received);
+  if (verdict == kRun) verdict = check_cluster_level(incoming);
+  if (verdict == kRun) verdict = check_subscriber_mode(incoming.command);
+  if (verdict == kRun) verdict = check_prefix_fits_command(incoming);
+  return verdict;
+}
+
+[[gnu::cold]] auto CommandAdmission::check_queued(IncomingCommand& incoming) -> Verdict {
+  take_off_token(incoming);
+  return check_command_exists(incoming) == kRun ? check_allowed(incoming) : kRefuse;
+}
+
+auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
+  const Verdict users = hub_.users.in_doubt() ? check_users_are_current({held.spec, nullptr, {}}) : kRun;
+  if (users == kWait) return kWait;
+  if (check_client_still_waits() == kRefuse || users == kRefuse) return kRefuse;
+  if (!client_.login.restricted) return kRun;
+  std::vector<std::string_view> argv(held.words.begin(), held.words.end());
+  if (argv.empty()) argv.push_back(held.spec->name);  // A held EXEC has no words.
+  return check_acl({held.spec, nullptr, argv});
+}
+
+// While SCANs or transactions across ranges are in progress, only commands of the same kind may start. Any other
+// command could overtake them.
+[[gnu::always_inline]] inline auto CommandAdmission::check_pipeline_order(const Invocation& command) -> Verdict {
+  if (sender_.barrier() == Barrier::Kind::kScans) {
+    const bool is_scan = command.spec != nullptr && command.spec->form == CommandForm::kScan;
+    if (!is_scan || replies_.size() >= kScansAtOnce) return kWait;
+  }
+  sender_.set_prefixes({});  // Those of the previous command must not influence where this one would run.
+  return sender_.barrier() != Barrier::Kind::kAcross || sender_.may_follow_across(command) ? kRun : kWait;
+}
+
+// Takes the prefixes off the command. A trace captures the connection's output, so it waits for all earlier replies.
+[[gnu::always_inline]] inline auto CommandAdmission::check_prefixes(IncomingCommand& incoming) -> Verdict {
+  if (incoming.command.spec == nullptr || incoming.command.spec->session != SessionCommand::kWith) [[likely]]
+    return kRun;
+  sender_.set_prefixes(prefixes_of(client_, sink_, incoming.received));
+  if (sender_.prefixes().traces && !replies_.empty()) {
+    sender_.await_replies();
+    return kWait;
+  }
+  incoming.command = look_up(incoming.received.argv.subspan(sender_.prefixes().words));
+  take_off_token(incoming);
+  return kRun;
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_command_exists(IncomingCommand& incoming) -> Verdict {
+  if (incoming.command.spec != nullptr) return kRun;
+  if (!client_gave_up_) check_trace_can_begin(incoming);  // CAIRN.TRACE shows this error as the command's reply.
+  return refuse(kNoSuchCommand, unknown_command_text(incoming.command.argv));
+}
+
+// A client that has given up on this node may have written newer values through another one, which an old command
+// would overwrite.
+[[gnu::always_inline]] inline auto CommandAdmission::check_client_still_waits() -> Verdict {
+  return client_gave_up_ ? refuse(kUnavailable, kClientClosed) : kRun;
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_users_are_current(const Invocation& command) -> Verdict {
+  if (!hub_.users.in_doubt() && !client_.login.provisional) return kRun;
+  const std::string_view error = login_.await_users(command, postponed_);
+  if (postponed_) return kWait;
+  return error.empty() ? kRun : refuse(kUnavailable, error);
+}
+
+// A token is stored even if its command only reads, so such a command is paused like an EXEC.
+[[gnu::always_inline]] inline auto CommandAdmission::check_client_pause(const IncomingCommand& incoming) -> Verdict {
+  if (!hub_.paused() || !is_worth_waiting_for(incoming.command)) return kRun;
+  const bool token_is_paused = incoming.has_token && hub_.pauses(kExecCommand);
+  if (!token_is_paused && !is_paused(hub_, client_, incoming.command)) return kRun;
+  return client_ended_ ? refuse(kUnavailable, kClientClosed) : postpone();
+}
+
+// The metadata are the cluster's function libraries and its list of keyspaces. A node that still loads its data has no
+// `shared` to ask.
+[[gnu::always_inline]] inline auto CommandAdmission::check_metadata_is_current(const IncomingCommand& incoming)
+    -> Verdict {
+  const Invocation& command = incoming.command;
+  const bool needed = needs_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
+                      (incoming.has_token && !hub_.keyspaces.known);
+  if (!needed || command.spec->level > sink_.level() || !is_worth_waiting_for(command) || hub_.shared == nullptr)
+    return kRun;
+  const ClusterWideValues::Currency currency = hub_.shared->currency();
+  if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
+  if (currency == ClusterWideValues::Currency::kAsking) return postpone();
+  return refuse(
+      kUnavailable,
+      "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command was not applied");
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_database_has_keyspace(const IncomingCommand& incoming)
+    -> Verdict {
+  return lazy_keyspaces_.concern(*incoming.command.spec) ? await_keyspace(incoming) : kRun;
+}
+
+// This comes after all checks that wait, because a command that is checked again would begin a second trace.
+[[gnu::always_inline]] inline auto CommandAdmission::check_trace_can_begin(IncomingCommand& incoming) -> Verdict {
+  if (!sender_.prefixes().traces) [[likely]]
+    return kRun;
+  incoming.traced = true;
+  const std::string_view error = sender_.traced().begin();
+  return error.empty() ? kRun : refuse(kUnavailable, error);
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_subcommand_and_arity(const Invocation& command) -> Verdict {
+  if (!command.known()) return refuse(kNotAllowed, unknown_subcommand_text(*command.spec, command.argv[1]));
+  return command.has_arity() ? kRun : refuse(kNotAllowed, wrong_arity_text(command));
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_authenticated(const Invocation& command) -> Verdict {
+  if (client_.authenticated || login_.default_is_open() || (command.spec->flags & kNoAuth) != 0) return kRun;
+  return refuse(kNotAllowed, "NOAUTH Authentication required.");
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_sentinel_port(const Invocation& command) -> Verdict {
+  if (!client_.sentinel_port || sentinels_answer(*command.spec)) return kRun;
+  return refuse(kNotAllowed,
+                "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands");
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_acl(const Invocation& received) -> Verdict {
+  if (!client_.login.restricted) return kRun;
+  const std::string error = login_.denial_of(received);
+  return error.empty() ? kRun : refuse(kNotAllowed, error);
+}
+
+// During a rolling upgrade, a command or option is refused until every node knows it.
+[[gnu::always_inline]] inline auto CommandAdmission::check_cluster_level(const IncomingCommand& incoming) -> Verdict {
+  const CommandSpec& spec = *incoming.command.spec;
+  const CommandSpec& newest = incoming.has_token && kOnceCommands[0].level > spec.level ? kOnceCommands[0] : spec;
+  if (newest.level > kFirstLevel && newest.level > sink_.level()) {
+    return refuse(kNotAllowed, sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
+                                                  : needs_level(newest.name, newest.level));
+  }
+  if (spec.older_words_max != 0 && incoming.command.argv.size() > spec.older_words_max &&
+      sink_.level() < kLaterCommandsLevel)
+    return refuse(kNotAllowed, needs_level(std::string(spec.name) + " with an option", kLaterCommandsLevel));
+  return kRun;
+}
+
+[[gnu::always_inline]] inline auto CommandAdmission::check_subscriber_mode(const Invocation& command) -> Verdict {
+  if (!client_.subscribed || client_.proto != 2 || subscribers_may_run(*command.spec)) return kRun;
+  return refuse(kNotAllowed,
+                "ERR Can't execute '" + full_name(*command.spec, command.subcommand) +
+                    "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
+}
+
+// Not every command can have a token. A misplaced CAIRN.TRACE is still in front of its command here, and must not be
+// queued in a MULTI.
+[[gnu::always_inline]] inline auto CommandAdmission::check_prefix_fits_command(const IncomingCommand& incoming)
+    -> Verdict {
+  const Invocation& command = incoming.command;
+  if (incoming.has_token) {
+    const std::string error = token_objection(incoming.with_token().argv[1], command, client_.transaction.open());
+    if (!error.empty()) return refuse(kNotAllowed, error);
+  }
+  if (client_.transaction.open() && is_trace(*command.spec))
+    return refuse(kNotAllowed, trace_objection(command, client_, sink_));
+  return kRun;
+}
+
+// Postpones the command while the system range creates or looks up the keyspace of its database. A command that the
+// ACL denies must not create one, so it goes on to its refusal.
+auto CommandAdmission::await_keyspace(const IncomingCommand& incoming) -> Verdict {
+  if (!is_worth_waiting_for(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return kRun;
+  if (client_.login.restricted && guard_of(client_, sink_).authorize(incoming.received)) return kRun;
+  lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
+    replies_.set_muted(true);  // The client has received QUEUED for it already.
+    transactions_.queue(queued);
+    replies_.set_muted(client_.replies_off);
+  });
+  const LazyKeyspaces::Input input{input_.consumed() + incoming.input_bytes, input_.consumed() + input_.size(),
+                                   client_ended_, incoming.has_token};
+  const std::optional<std::string_view> error =
+      lazy_keyspaces_.admit(incoming.command, input, *hub_.shared, [&hub = hub_, id = client_.id] { hub.resume(id); });
+  if (!error) return postpone();
+  return error->empty() ? kRun : refuse(kUnavailable, *error);
+}
+
+// A command that will be refused whatever the state of the cluster is gets its error at once.
+bool CommandAdmission::is_worth_waiting_for(const Invocation& command) {
+  return check_subcommand_and_arity(command) == kRun && check_authenticated(command) == kRun &&
+         check_sentinel_port(command) == kRun;
+}
+
+auto CommandAdmission::postpone() -> Verdict {
+  postponed_ = true;
+  return kWait;
+}
+
+[[gnu::cold]] auto CommandAdmission::refuse(Refusal::Cause cause, std::string_view error) -> Verdict {
+  refusal_ = {cause, std::string(error)};
+  return kRefuse;
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,188 @@
+#include "server/session/command_dispatcher.h"
+
+#include "server/call/tokens.h"
+#include "server/commands/import.h"
+#include "server/commands/info/command_info.h"
+#include "server/session/parts/wording.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr std::string_view kExecDiscarded = "EXECABORT Transaction discarded because of: ";
+
+// Whether a command such as FLUSHDB would write to a keyspace that an import is filling.
+bool disturbs_import(const CommandSpec& spec, const Selection& selected, const KeyspaceChoices& choices) {
+  return (spec.flags & kWrite) != 0 && !choices.imports.empty() &&
+         (spec.form == CommandForm::kAllKeyspaces || choices.imports.contains(selected.keyspace));
+}
+
+// The commands of a transaction are shown when it runs.
+void show_to_monitors(Listeners& listeners, uint64_t wall_us, const ClientState& client, const Invocation& command) {
+  const auto show = [&](const Invocation& shown) {
+    if ((shown.flags() & kAdmin) == 0) listeners.show(wall_us, client.selected.number, client.peer_address, shown.argv);
+  };
+  if (command.spec->session == SessionCommand::kExec && !client.transaction.failed()) {
+    std::vector<std::string_view> words;
+    for (const QueuedCommand& queued : client.transaction.commands()) {
+      if (read_words(queued.words, words)) show({queued.spec, queued.subcommand, words});
+    }
+  }
+  show(command);
+}
+
+// CLIENT CACHING holds for the next command, or for the next transaction.
+void begin_tracked(ClientTracking::Mode* mode, const CommandSpec& spec) {
+  if (mode == nullptr) return;
+  mode->reads = !mode->broadcast && (mode->opt_in ? mode->caching : !(mode->opt_out && mode->caching));
+  if (spec.session != SessionCommand::kMulti && spec.session != SessionCommand::kClient) mode->caching = false;
+}
+
+// CLIENT REPLY says whether its own answer is sent, too.
+void switch_replies(ClientState& client, ReplyQueue& replies, std::string_view mode) {
+  if (equals_ignoring_case(mode, "ON")) {
+    client.replies_off = false;
+    replies.set_muted(false);
+  } else if (equals_ignoring_case(mode, "OFF")) {
+    client.replies_off = true;
+    replies.set_muted(true);
+  } else if (equals_ignoring_case(mode, "SKIP")) {
+    client.skip_next = !client.replies_off;
+    replies.set_muted(true);
+  }
+}
+
+}  // namespace
+
+bool CommandDispatcher::handle(const Invocation& parsed, size_t input_bytes) {
+  IncomingCommand incoming(parsed, input_bytes);
+  const Verdict verdict = admission_.check(incoming);
+  if (verdict == Verdict::kWait) return false;
+  // Whoever keeps a large command beyond this call shares its buffer instead of copying it.
+  std::shared_ptr<LongCommand>& shared = hub_.long_command;
+  if (parser_.long_command()) shared = parser_.long_command();
+  run_or_refuse(incoming, verdict);
+  if (incoming.traced) [[unlikely]] {
+    sender_.await_replies();
+    sender_.traced().dispatched();
+  }
+  if (shared) shared.reset();
+  return true;
+}
+
+bool CommandDispatcher::handle_held() {
+  const Verdict verdict = admission_.check_held(sender_.waiting());
+  if (verdict == Verdict::kWait) return false;
+  const Barrier held = sender_.lift_barrier();
+  if (verdict == Verdict::kRun) {
+    const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
+    dispatch({held.spec, nullptr, argv});
+    return true;
+  }
+  scatter_.cancel();
+  const bool was_exec = client_.transaction.open();
+  if (was_exec) client_.transaction.end();
+  sender_.answer_error(std::string(was_exec ? kExecDiscarded : "") + admission_.take_refusal().error);
+  return true;
+}
+
+[[gnu::cold]] void CommandDispatcher::queue_again(const Invocation& queued) {
+  client_.skip_next = !client_.replies_off;
+  IncomingCommand incoming(queued, 0);
+  run_or_refuse(incoming, admission_.check_queued(incoming));
+}
+
+void CommandDispatcher::stop_blocking() {
+  may_block_ = false;
+  if (sender_.barrier() == Barrier::Kind::kBlocked)
+    sink_.unblock(client_.id, admission_.client_ended() ? Unblock::kClosed : Unblock::kTimeout);
+}
+
+std::string CommandDispatcher::last_command_name() const {
+  return last_command_ == nullptr ? "NULL" : full_name(*last_command_, last_subcommand_);
+}
+
+[[gnu::always_inline]] inline void CommandDispatcher::run_or_refuse(const IncomingCommand& incoming, Verdict verdict) {
+  replies_.set_muted(client_.replies_off || std::exchange(client_.skip_next, false));
+  if (stats_ != nullptr) stats_->commands.add_owned();
+  verdict == Verdict::kRun ? run(incoming) : refuse(incoming.command);
+}
+
+[[gnu::cold]] void CommandDispatcher::refuse(const Invocation& command) {
+  using Cause = CommandAdmission::Refusal::Cause;
+  const auto [cause, error] = admission_.take_refusal();
+  if (cause == Cause::kNoSuchCommand) {
+    // A web page that makes a browser send HTTP to this port must not get a command of its body executed.
+    if (equals_ignoring_case(command.argv[0], "POST") || equals_ignoring_case(command.argv[0], "HOST:")) {
+      client_.closing = true;
+      return;
+    }
+    if (stats_ != nullptr) stats_->unknown.add();
+    return sender_.refuse(error);
+  }
+  if (stats_ != nullptr)
+    stats_->of(*command.spec, cause == Cause::kNotAllowed ? command.subcommand : nullptr).rejected.add();
+  if (command.spec->session != SessionCommand::kExec) return sender_.refuse(error);
+  // A refused EXEC ends its transaction. An error such as CLUSTERDOWN keeps its code, which tells the client to retry.
+  client_.transaction.end();
+  if (cause == Cause::kUnavailable) return sender_.refuse(error);
+  sender_.refuse(std::string(kExecDiscarded) + error.substr(error.starts_with("ERR ") ? 4 : 0));
+}
+
+[[gnu::always_inline]] inline void CommandDispatcher::run(const IncomingCommand& incoming) {
+  const Invocation& command = incoming.command;
+  const CommandSpec& spec = *command.spec;
+  const SessionCommand own = spec.session;
+  if (incoming.has_token && stats_ != nullptr) stats_->of(*incoming.with_token().spec, nullptr).calls.add_owned();
+  if (incoming.traced && stats_ != nullptr) stats_->of(*incoming.received.spec, nullptr).calls.add_owned();
+  last_command_ = &spec;
+  last_subcommand_ = command.subcommand;
+  if (client_.transaction.open() && !TransactionCommands::takes(spec) && own != SessionCommand::kQuit &&
+      own != SessionCommand::kReset) {
+    return transactions_.queue(command);
+  }
+  if (stats_ != nullptr) stats_->of(spec, command.subcommand).calls.add_owned();
+  Listeners& listeners = hub_.listeners;
+  if (listeners.monitored()) show_to_monitors(listeners, sink_.wall_us(), client_, command);
+  if (listeners.tracking.connections() != 0) begin_tracked(listeners.tracking.find(client_.id), spec);
+  if (own == SessionCommand::kClient && command.subcommand->name == "REPLY")
+    switch_replies(client_, replies_, command.argv[2]);
+  if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
+  if (own == SessionCommand::kSubscription) replies_.set_muted(false);  // Its confirmations are pushes.
+  incoming.has_token ? dispatch(incoming.with_token()) : dispatch(command);
+}
+
+void CommandDispatcher::dispatch(const Invocation& command) {
+  accounts_.set_dispatched(&command);
+  send_by_kind(command);
+  accounts_.set_dispatched(nullptr);
+}
+
+[[gnu::always_inline]] inline void CommandDispatcher::send_by_kind(const Invocation& command) {
+  const CommandSpec& spec = *command.spec;
+  const Argv argv = command.argv;
+  if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
+  if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
+  if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
+  if (client_.import != 0 && (spec.flags & kWrite) != 0) return transactions_.send_fenced(command);
+  if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
+  if (command.subcommand != nullptr && runs_in_range(command, client_, sink_))
+    return send_subcommand(command, sender_, replies_);
+  if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && blocks(spec, argv)) {
+    sender_.send_blocking(spec, argv);
+    if (admission_.client_ended() || !may_block_) stop_blocking();
+    return;
+  }
+  switch (spec.place) {
+    case CommandPlace::kRange: return sender_.send_to_range(command);
+    case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
+    case CommandPlace::kEverywhere:
+      if (disturbs_import(spec, client_.selected, hub_.keyspaces)) return sender_.answer_error(kFollowsImport);
+      [[fallthrough]];
+    case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
+    case CommandPlace::kScript: return sender_.send_script(spec, argv);
+    case CommandPlace::kHome: return sender_.send_message(spec, argv);
+    case CommandPlace::kConnection: return sender_.answer_own(command);
+  }
+}
+
+}  // namespace cairn::server
