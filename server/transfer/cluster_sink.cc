@@ -110,7 +110,7 @@ Result<void> ClusterSink::take_definition(const Command& definition) {
   if (!plan_.objection_to(definition).empty()) return {};  // The survey has named it.
   CAIRN_TRY(const std::string reply,
             target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
-  if (reply.contains(kIndexExists) || reply.contains(kAliasExists))
+  if (is_error(reply, kIndexExists) || is_error(reply, kAliasExists))
     plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
   return plan_.judge_reply(definition, reply);
 }

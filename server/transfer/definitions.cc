@@ -37,10 +37,10 @@ bool is_defined(std::string_view name, std::string_view reply) {
   if (!reply.starts_with('-')) return true;
   const std::string command = ascii_lower(name);
   if (command == "ts.createrule") return is_error(reply, kHasSourceRule) || is_error(reply, kNoSuchSeries);
-  if (command == "ft.create") return reply.contains(kIndexExists);
+  if (command == "ft.create") return is_error(reply, kIndexExists);
   constexpr std::array kHarmless{kNoSuchIndex, kNoSuchIndexToDrop, kAliasExists, kNoSuchAlias};
-  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return reply.contains(text); }) ||
-         (command == "ft.alter" && reply.contains(kDuplicateField));
+  return std::ranges::any_of(kHarmless, [&](std::string_view text) { return is_error(reply, text); }) ||
+         (command == "ft.alter" && is_error(reply, kDuplicateField));
 }
 
 }  // namespace cairn::server::transfer

@@ -5,18 +5,17 @@
 #include "base/ascii.h"
 #include "server/commands/acl/foreign_names.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/rows/level_message.h"
 
 namespace cairn::server::acl {
 namespace {
 constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
-constexpr std::string_view kLaterName =
-    "Cairn does not have this name, and takes it only when all nodes have run the new version";
 
 // A build below kForeignRulesLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
 Result<void> check_foreign_name(std::string_view name, uint32_t level) {
   if (!is_foreign_name(name, level < kDocumentsLevel || level == kStoredRules)) return rule_error(kUnknownName);
   if (level >= kForeignRulesLevel) return {};
-  return rule_error(kLaterName);
+  return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
 }
 }  // namespace
 
@@ -43,7 +42,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
     if (!category) CAIRN_TRY_VOID(check_foreign_name(name, level));
     if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kForeignRulesLevel)
-      return rule_error(kLaterName);
+      return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)
@@ -59,7 +58,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
 Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint32_t level) {
   if (const CommandSpec* spec = find_command(name.substr(0, name.find('|')));
       spec != nullptr && spec->rule_level > level)
-    return rule_error("A rule may name this command only when all nodes have run the new version");
+    return rule_error(level_too_low("This command in a rule", spec->rule_level));
   const auto find = [level](std::string_view full) {
     const std::vector<Invocation> found = find_named(Argv(&full, 1));
     return found.empty() || found.front().spec->level > level ? Invocation() : found.front();

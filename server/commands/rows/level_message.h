@@ -19,7 +19,5 @@ inline constexpr std::string_view kAvailableAfterUpgrade =
 [[gnu::cold]] inline std::string needs_level(std::string_view feature, uint32_t level) {
   return "ERR " + level_too_low(feature, level);
 }
-// A script adds its name and line to the errors of its commands, so the words need not come last.
-inline bool is_level_too_low(std::string_view error) { return error.contains(kAvailableAfterUpgrade); }
 
 }  // namespace cairn::server

@@ -217,6 +217,12 @@ class LiveImport {
           std::ranges::find_if(shards_, [&](const SourceShard& one) { return one.slots[refused->slot]; });
       ReplicationSpool& spool = *spools_.at(static_cast<size_t>(shard - shards_.begin()));
       if (spool.refused().contains(*refused)) return done;
+      if (!job_.facts.is_upgraded) {
+        done.error().message +=
+            ". The cluster is not upgraded to the version of this cairnd, and may accept the write afterwards. Finish "
+            "the upgrade and run the import again, or import with the cluster's version";
+        return done;
+      }
       if (!job_.choices.skip_unsupported) {
         done.error().message += ". --skip-unsupported leaves its keys out";
         return done;

@@ -6,7 +6,6 @@
 #include <random>
 #include <set>
 
-#include "server/commands/rows/level_message.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -87,7 +86,6 @@ Result<void> ImportProgress::attach(uint64_t database) {
 }
 
 void ImportProgress::note_error(WriteId write, std::string_view error) {
-  if (is_level_too_low(error)) return;  // The cluster will take it once its level has risen.
   if (error.starts_with("ERR ") || error.starts_with("WRONGTYPE ") || error.starts_with("NOGROUP ")) refused_ = write;
 }
 

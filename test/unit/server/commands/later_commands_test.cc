@@ -89,7 +89,7 @@ TEST_CASE("below level 27 a leader refuses what an older leader would") {
   h.sink.rows.level = kStreamClaimLevel - 1;
   for (const char* line : {"HSETEX h NX FIELDS 1 a 1", "XREADGROUP GROUP g c CLAIM 0 STREAMS s >",
                            "EVAL redis.call('PUBSUB','NUMPAT') 1 k", "EVAL redis.call('BLPOP','k',0) 1 k"})
-    CHECK(is_level_too_low(run_line(h, line)));
+    CHECK(run_line(h, line).contains(kAvailableAfterUpgrade));
   CHECK(h.sink.rows.rows() == before);
 }
 
