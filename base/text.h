@@ -47,4 +47,12 @@ inline std::string_view trimmed(std::string_view text, std::string_view blanks =
   return text.substr(0, text.find_last_not_of(blanks) + 1);
 }
 
+// Appends a Unicode code point to a string of any allocator.
+void append_utf8(auto& out, uint32_t code) {
+  constexpr uint32_t kLeads[] = {0, 0xC0, 0xE0, 0xF0};
+  const int following = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+  out += static_cast<char>(kLeads[following] | code >> 6 * following);
+  for (int i = following - 1; i >= 0; --i) out += static_cast<char>(0x80 | (code >> 6 * i & 0x3F));
+}
+
 }  // namespace cairn

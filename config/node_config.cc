@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 
+#include "base/edit_distance.h"
 #include "config/disk_budget.h"
 #include "config/memory_budget.h"
 #include "config/node_name.h"
@@ -13,23 +14,6 @@
 
 namespace cairn::config {
 namespace {
-
-// How many letters have to change; `-` counts as `_`, and letter case does not count.
-size_t edit_distance(std::string_view a, std::string_view b) {
-  const auto folded = [](char c) { return c == '-' ? '_' : std::tolower(static_cast<unsigned char>(c)); };
-  std::vector<size_t> row(b.size() + 1);
-  for (size_t j = 0; j <= b.size(); ++j) row[j] = j;
-  for (size_t i = 1; i <= a.size(); ++i) {
-    size_t diagonal = row[0];
-    row[0] = i;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t above = row[j];
-      row[j] = std::min({above + 1, row[j - 1] + 1, diagonal + (folded(a[i - 1]) == folded(b[j - 1]) ? 0 : 1)});
-      diagonal = above;
-    }
-  }
-  return row[b.size()];
-}
 
 using Origin = std::function<std::string(std::string_view key)>;
 

@@ -9,6 +9,8 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/text.h"
+
 namespace cairn::config {
 namespace {
 
@@ -35,16 +37,6 @@ Character first_of(std::string_view text) {
   constexpr std::array<uint32_t, 5> kLeast = {0, 0, 0x80, 0x800, 0x10000};
   if (code < kLeast[bytes] || code > 0x10FFFF || (code >= 0xD800 && code < 0xE000)) return {};
   return {code, bytes};
-}
-
-void append_utf8(std::string& out, uint32_t code) {
-  if (code < 0x80) {
-    out += static_cast<char>(code);
-    return;
-  }
-  const int more = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out += static_cast<char>((0xFF00u >> (more + 1) & 0xFF) | code >> (6 * more));
-  for (int i = more - 1; i >= 0; --i) out += static_cast<char>(0x80 | (code >> (6 * i) & 0x3F));
 }
 
 // Text that is no UTF-16 stays. Without a mark, UTF-16 shows by the empty half of its first character.

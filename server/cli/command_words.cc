@@ -5,31 +5,17 @@
 
 #include <algorithm>
 
+#include "base/edit_distance.h"
+
 namespace cairn::server {
 namespace {
 
 constexpr size_t kLettersCompared = 64;
 
-// Letters to add, drop or change; two that have changed places count as one.
-size_t slips_between(std::string_view a, std::string_view b) {
-  std::vector<std::vector<size_t>> slips(a.size() + 1, std::vector<size_t>(b.size() + 1));
-  for (size_t i = 0; i <= a.size(); ++i) {
-    for (size_t j = 0; j <= b.size(); ++j) {
-      size_t& here = slips[i][j];
-      here = i + j;
-      if (i == 0 || j == 0) continue;
-      here = std::min({slips[i - 1][j] + 1, slips[i][j - 1] + 1, slips[i - 1][j - 1] + (a[i - 1] == b[j - 1] ? 0 : 1)});
-      if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1])
-        here = std::min(here, slips[i - 2][j - 2] + 1);
-    }
-  }
-  return slips[a.size()][b.size()];
-}
-
 // A word that is only cut short is near. Requires: there are names.
 std::string nearest_word(std::string_view word, const std::vector<std::string>& names) {
   return std::ranges::min(names, {}, [&](const std::string& name) {
-    return word.size() > 2 && name.starts_with(word) ? 0 : slips_between(word.substr(0, kLettersCompared), name);
+    return word.size() > 2 && name.starts_with(word) ? 0 : edit_distance(word.substr(0, kLettersCompared), name);
   });
 }
 

@@ -6,18 +6,12 @@
 
 #include "base/ascii.h"
 #include "base/codec.h"
+#include "base/text.h"
 #include "server/lua/json/json.h"
 #include "server/lua/vm/characters.h"
 
 namespace cairn::server::lua {
 namespace {
-void append_utf8(Text& out, uint32_t code) {
-  constexpr uint32_t kLeads[] = {0, 0xC0, 0xE0, 0xF0};
-  const int following = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-  out += static_cast<char>(kLeads[following] | code >> 6 * following);
-  for (int i = following - 1; i >= 0; --i) out += static_cast<char>(0x80 | (code >> 6 * i & 0x3F));
-}
-
 // Whether `text` begins with a number that strtod reads and JSON does not have.
 bool is_foreign_number(std::string_view text) {
   if (text.starts_with('+')) return true;
