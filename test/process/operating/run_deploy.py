@@ -34,6 +34,10 @@ def run(command, **options):
 
 # ---- the unit ----
 
+def instance_unit_text():
+    return run(["sed", "-f", "instance.sed", "cairn.service"], cwd=os.path.join(DEPLOY, "systemd"), check=True).stdout
+
+
 def unit(workspace):
     text = read("systemd", "cairn.service")
     path = os.path.join(workspace.path, "cairn.service")
@@ -64,7 +68,7 @@ def instance_unit(workspace):
     """cairn@.service is cairn.service with other files, so the same limits and protections hold."""
     def settings(text):
         return {line for line in text.splitlines() if line and not line.startswith(("#", "Description="))}
-    text = read("systemd", "cairn@.service")
+    text = instance_unit_text()
     alone = read("systemd", "cairn.service").replace("cairn.yaml", "cairn-%i.yaml").replace("StateDirectory=cairn", "StateDirectory=cairn-instances/%i")
     differences = settings(text) ^ settings(alone)
     expect(differences == {"Environment=CAIRN_CLUSTER__MACHINE=%H", "Environment=CAIRN_NODE__NAME=%H-%i", "EnvironmentFile=/etc/cairn/cairn-%i.env"},
@@ -94,7 +98,7 @@ def instances(workspace):
         for instance in "123":
             path = pathlib.Path(workspace.path, "cairn-%s.yaml" % instance)
             path.write_text(moved(path.read_text()))
-            text = moved(read("systemd", "cairn@.service")).replace("%i", instance).replace("%H", "db1")
+            text = moved(instance_unit_text()).replace("%i", instance).replace("%H", "db1")
             lines = re.findall(r"^Environment=(.*)$", text, re.M) + path.with_suffix(".env").read_text().splitlines()
             variables = {**secrets, **dict(line.split("=", 1) for line in lines)}
             command = re.search(r"^ExecStart=(.*)$", text, re.M)[1].replace("$CAIRN_FLAGS", variables["CAIRN_FLAGS"])

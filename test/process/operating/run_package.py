@@ -81,7 +81,7 @@ def unpack_tarball(package, system):
     licenses = " ".join(os.listdir(unpacked + "/licenses"))
     for library in ("jemalloc", "lua", "lz4", "re2", "snappy", "stdc++", "uring", "utf8proc", "xxhash", "yaml", "zlib", "zstd"):
         expect(library in licenses, "the licence of %s is missing: %s" % (library, licenses))
-    for name in ("copyright", "cairn-make-secrets", "systemd/cairn.service", "docs/operating/installing.md"):
+    for name in ("copyright", "cairn-make-secrets", "systemd/cairn.service", "systemd/cairn@.service", "docs/operating/installing.md"):
         expect(os.path.exists(os.path.join(unpacked, name)), "the tarball lacks %s" % name)
     print("  %s: %.1f MB" % (os.path.basename(tarball), os.path.getsize(tarball) / 1e6), flush=True)
     return unpacked.removeprefix(system.root)
