@@ -4,9 +4,9 @@ import random
 from typing import Callable
 
 from harness.cluster import expect
-from connection_sections import KEYS, VALUE, LoadTool
 
 from .clients import MILLION, R, ask, pipe
+from .load_tool import KEYS, VALUE, LoadTool
 
 BILLION = 1000 * MILLION
 SOME = 100_000  # items of a collection that is not the large sorted set

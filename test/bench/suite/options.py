@@ -19,6 +19,7 @@ NUMBERS = {
     "keys": (int, "the number of keys, or of the members, documents, pairs, samples or series that a section names"),
     "bytes": (int, "the size of a value"),
     "mib": (int, "the size of the data"),
+    "nodes": (int, "the number of nodes"),
     "ranges": (int, "the number of ranges"),
     "rate": (int, "commands a second"),
 }

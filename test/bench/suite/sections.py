@@ -1,9 +1,9 @@
 """All sections of scripts/bench, with the options that each one takes."""
 from typing import Callable
 
-from .features import (any_keys, backups, cache, collections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
+from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, memory, messages, placement, regions, scripts, security,
-                       series, sharding, socket_threads, transfer)
+                       series, sharding, socket_threads, transfer, two_builds)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -34,6 +34,11 @@ STANDARD = {
 }
 FEATURES = {
     "workloads": Section(workloads, REDIS_8, REDIS_7, rounds=1, before=None),
+    "before": Section(two_builds.elapsed_time, rounds=3, seconds=6, nodes=1, before=None),
+    "cpu": Section(two_builds.cpu_time, rounds=3, before=None),
+    "idle": Section(connections.idle, rounds=3),
+    "load": Section(connections.many_connections, rounds=3, seconds=6, rate=10_000),
+    "slow-reader": Section(connections.slow_reader, rounds=3, seconds=6, rate=10_000),
     "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
     "across-ranges": Section(any_keys.across_ranges, rounds=7),
     "forwarded": Section(any_keys.forwarded, rounds=3, seconds=1, before=None),

@@ -9,8 +9,8 @@ from typing import Any, Sequence
 
 from harness.cluster import BINARY, Cluster, Node, Workspace, expect, free_base, wait_for
 from harness.redis_server import RedisServer
-from connection_sections import KEYS
 
+from .load_tool import KEYS
 from .results import Figures
 
 DEFAULT_RANGES = {"cluster.ranges": None}  # Without this setting, a cluster of the tests has 16 ranges that never merge.
@@ -124,8 +124,7 @@ class EtcdTarget:
 class Servers:
     """Starts servers on loopback, each in a directory of its own, and ends them all. `ending` takes whatever else has to end with them."""
 
-    def __init__(self, settings: dict[str, Any] | None = None) -> None:
-        self.settings = settings or {}  # of all of Cairn's nodes
+    def __init__(self) -> None:
         self.clusters: list[tuple[Cluster, pathlib.Path]] = []
         self.ending = contextlib.ExitStack()
 
@@ -143,7 +142,7 @@ class Servers:
     def cluster(self, nodes: int = 3, settings: dict[str, Any] | None = None, binary: str | None = None, prefix: Sequence[str] = ()) -> Cluster:
         """`binary` is another cairnd, and `prefix` a program that becomes it."""
         folder = self.folder()
-        values = {"cluster.follow_clients": False, **(settings or {}), **self.settings}
+        values = {"cluster.follow_clients": False, **(settings or {})}
         if not can_follow_clients(binary or BINARY):
             del values["cluster.follow_clients"]
         cluster = Cluster(str(folder), nodes, values, binary)

@@ -8,9 +8,9 @@ import shlex
 from typing import Callable, Iterator, Mapping, Sequence, TypeVar
 
 from harness.cluster import Failure, cpu_seconds, expect
-from connection_sections import LoadTool
 
 from .clients import CLIENTS
+from .load_tool import LoadTool
 from .loads import Load
 from .processes import wait_quiet
 from .results import REDIS_BENCHMARK, Cell, Figures

@@ -13,10 +13,10 @@ from typing import Callable
 from harness.cluster import Cluster, Node, expect
 from harness.lab import Lab
 from harness.resp import Client, Error, encode
-from connection_sections import VALUE
 
 from .. import loads
 from ..clients import CLIENTS, R, checked, highest_during, milliseconds, pipe
+from ..load_tool import VALUE
 from ..loads import SAME, Load
 from ..results import BEFORE, CAIRN, CLIENT_LOAD, Cell, Figures
 from ..run import Run

@@ -8,9 +8,9 @@ from statistics import mean
 
 from harness.cluster import Cluster, expect, wait_for
 from harness.resp import Client
-from connection_sections import KEYS, VALUE, LoadTool
 
 from ..clients import CLIENTS, R, ask
+from ..load_tool import KEYS, VALUE, LoadTool
 from ..loads import BILLION, Load, repeat, strings
 from ..results import CAIRN, Figures
 from ..run import Run

@@ -3,12 +3,12 @@ import functools
 import time
 from typing import Any, Callable
 
-from connection_sections import LoadTool
 from harness.cluster import BINARY, Cluster, cpu_seconds, expect, metrics, wait_for
 from harness.load import key_in
 from harness.operations import call, create_keyspace, get, merge, order
 
 from ..clients import R, checked, highest_during, milliseconds, p99, pipe
+from ..load_tool import LoadTool
 from ..loads import SET
 from ..processes import wait_quiet
 from ..results import Figures

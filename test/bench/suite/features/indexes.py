@@ -5,9 +5,9 @@ import time
 from typing import Any, Callable, Sequence
 
 from harness.cluster import cpu_seconds, expect, wait_for
-from connection_sections import LoadTool
 
 from ..clients import R, ask, pipe
+from ..load_tool import LoadTool
 from ..loads import BILLION, Load
 from ..processes import wait_quiet
 from ..results import Cell, Figures

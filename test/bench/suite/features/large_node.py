@@ -10,9 +10,9 @@ from typing import Callable, Mapping
 from harness.cluster import Cluster, Node, cpu_seconds, expect, free_base, metrics, wait_for
 from harness.command_line import cairnd
 from harness.operations import call, get, id_of, join, post, rest
-from connection_sections import LoadTool
 
 from ..clients import R, ask, seconds
+from ..load_tool import LoadTool
 from ..loads import BILLION
 from ..processes import status_mib, wait_quiet
 from ..results import BEFORE, CAIRN, Cell, Figures

@@ -14,9 +14,9 @@ from typing import Callable, Iterator, Sequence
 from harness.cluster import Node, cpu_seconds, expect, metrics, wait_for
 from harness.command_line import cairnd
 from harness.operations import compact_all
-from connection_sections import LoadTool
 
 from ..clients import CLIENTS, R, ask, seconds
+from ..load_tool import LoadTool
 from ..processes import status_mib, wait_quiet
 from ..results import CAIRN, NO_URING, Figures
 from ..run import Run

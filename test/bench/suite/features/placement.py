@@ -8,9 +8,9 @@ from typing import Callable
 from harness.cluster import Cluster, Node, cpu_seconds, expect, metrics, wait_for
 from harness.load import key_in
 from harness.operations import get, id_of, join, order, wait_whole
-from connection_sections import LoadTool
 
 from ..clients import R, checked, highest_during, milliseconds, pipe
+from ..load_tool import LoadTool
 from ..loads import SET
 from ..processes import status_mib, wait_quiet
 from ..results import Figures

@@ -5,10 +5,10 @@ import shlex
 
 from harness.cluster import cpu_seconds, expect, free_base
 from harness.tls import Certs
-from connection_sections import LoadTool
 
 from .. import loads
 from ..clients import CLIENTS
+from ..load_tool import LoadTool
 from ..processes import wait_quiet
 from ..results import BEFORE, Figures
 from ..run import Run
