@@ -144,7 +144,7 @@ void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWri
 
 void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
   if (script.kind == ReplyTarget::Kind::kPeer) peer_commands_.refuse_behind(script, range);
-  if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.hold_behind(script);
+  if (script.kind == ReplyTarget::Kind::kSession && awaited(script)) forwarding_.connections().hold_behind(script);
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
@@ -339,7 +339,7 @@ void RangeRouter::leader_changed(const Replica& replica) {
 void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
   forwarding_.ranges_changed(changed);
   for (const RangeId range : changed) {
-    for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.outdate(session, range);
+    for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.connections().outdate(session, range);
     if (ranges_.map().has(range)) continue;
     leader_hints_.erase(range);
     known_logs_.erase(range);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 
 #include "base/assert.h"
 #include "base/plant.h"
@@ -25,8 +26,6 @@ constexpr Duration kEarly = 20 * kMillisecond;
 constexpr std::string_view kNoLeader =
     "-CLUSTERDOWN no leader of the key's range was found in time; the command was not applied\r\n";
 const std::string kWithdrawn = error_reply(kClientClosed);
-constexpr std::string_view kNoRange =
-    "-CLUSTERDOWN this node knows no range of the key yet; the command was not applied\r\n";
 // A leader that commits nothing answers by itself after cluster.wait_for_leader: this is for one that does not.
 constexpr Duration kAnswerMin = 10 * kSecond;
 constexpr Duration kAnswerForByte = kMicrosecond;  // more for long commands, which travel, and are written, for a while
@@ -49,10 +48,6 @@ constexpr std::string_view kPassedBy =
 constexpr uint8_t kCreditsMax = 4;
 // A receipt carries the reply through the log. A longer reply costs more there than a round trip does.
 constexpr size_t kReadReceiptBytesMax = 16U << 10U;
-// A write that lies further behind a read waits for its reply. So many commands share that round trip.
-constexpr size_t kWriteLookAhead = 32;
-
-constexpr Duration kFirstElectionWithin = kSecond;
 
 constexpr size_t kSpareStreamsMax = 1024;
 constexpr size_t kSpareItemsMax = 1024, kSpareItemBytesMax = 1024;
@@ -60,8 +55,6 @@ constexpr size_t kSpareItemsMax = 1024, kSpareItemBytesMax = 1024;
 auto each_of(auto& items) {
   return items | std::views::transform([](const auto& item) -> auto& { return *item; });
 }
-
-bool is_write(const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; }
 
 // A PUBLISH whose answer is lost is sent again like a read. But its subscribers may have the message already, so it
 // must not end with a refusal, which says that nothing has happened.
@@ -95,6 +88,17 @@ std::string sent_back_reply(const CommandCall& call) {
   return reply;
 }
 
+Forwarding::Forwarding(const Loop& loop, ForwardingHost& host, Relay& relay, const Duration& wait_for_leader)
+    : loop_(loop),
+      host_(host),
+      relay_(relay),
+      wait_for_leader_(wait_for_leader),
+      connections_(loop, host, metrics_, wait_for_leader,
+                   [this](uint64_t session, RangeId range) {
+                     return busy(session, range) || host_.reads_beside(session, range);
+                   }),
+      fences_(host, [this] { pump_later(0); }) {}
+
 Forwarding::Streams::iterator Forwarding::open_stream(const Key& key) {
   auto at = streams_.lower_bound(key);
   if (at != streams_.end() && at->first == key) return at;
@@ -115,7 +119,7 @@ void Forwarding::end_stream(Streams::iterator at) {
   Stream& stream = ended.mapped();
   CAIRN_ASSERT(stream.sent <= stream.items.size());
   if (spare_streams_.size() == kSpareStreamsMax || !stream.items.empty()) return;
-  static_cast<StreamState&>(stream) = {};
+  static_cast<ForwardStreamState&>(stream) = {};
   spare_streams_.push_back(std::move(ended));
 }
 
@@ -132,7 +136,7 @@ Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, In
   made->command.assign(call);
   made->arrived = now;
   made->deadline = std::min(deadline, now + wait_for_leader_);
-  Items& items = stream.items;
+  Stream::Items& items = stream.items;
   if (items.empty() || !is_later(items.back())) return *items.emplace_back(std::move(made));
   return **items.insert(std::find_if_not(items.rbegin(), items.rend(), is_later).base(), std::move(made));
 }
@@ -143,7 +147,7 @@ Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, In
     return;
   if (item->pieces.capacity() > kSpareItemBytesMax || item->pieces_memory || item->keys) return;
   item->pieces.clear();
-  static_cast<ItemState&>(*item) = {};
+  static_cast<ForwardedCommandState&>(*item) = {};
   spare_items_.push_back(std::move(item));
 }
 
@@ -174,50 +178,27 @@ void Forwarding::add_doubted(uint64_t session, RangeId range, const CommandCall&
 }
 
 void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
-  if (closed(session) && !keeps_unrouted(session)) return host_.deliver(call.target, kWithdrawn);
-  if (call.target.trace != 0) loop_.traces().add_wait(call.target.trace, {}, "the range of its key to be known");
-  unrouted_.add(session, call, loop_.now() + wait_for_leader_);
-  pump_later(outdated_.empty() ? 4 * kRetry : kRetry);
-}
-
-bool Forwarding::has_outdated(uint64_t session) const {
-  for (auto at = outdated_.lower_bound({session, RangeId{0}}); at != outdated_.end() && at->first == session; ++at) {
-    if (streams_.contains(*at) || host_.reads_beside(session, at->second)) return true;
-  }
-  return false;
-}
-
-bool Forwarding::has_script(uint64_t session) const {
-  const auto script = scripts_.lower_bound({session, 0});
-  return script != scripts_.end() && script->first == session;
+  if (connections_.enqueue(session, call)) pump_later(connections_.any_outdated() ? kRetry : 4 * kRetry);
 }
 
 void Forwarding::script_answered(uint64_t session) {
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session; ++at)
     at->second.patient_until = loop_.now() + wait_for_leader_;
-  unrouted_.postpone(session, loop_.now() + wait_for_leader_);
+  connections_.postpone(session, loop_.now() + wait_for_leader_);
   pump_later(0);
 }
 
 void Forwarding::ranges_changed(const std::vector<RangeId>& ranges) {
-  if (!ranges.empty()) newborn_until_ = loop_.now() + kFirstElectionWithin;
+  if (!ranges.empty()) connections_.note_new_ranges();
   for (const auto& [key, stream] : streams_) {
-    if (std::ranges::binary_search(ranges, key.second)) outdated_.insert(key);
+    if (std::ranges::binary_search(ranges, key.second)) connections_.outdate(key.first, key.second);
   }
 }
 
-void Forwarding::route_all() {
-  std::vector<uint64_t> overdue;
-  for (const auto& [session, until] : unrouted_until_) {
-    if (loop_.now() >= until) overdue.push_back(session);
-  }
-  for (const uint64_t session : overdue) withdraw_unrouted(session);
-  std::erase_if(outdated_,
-                [&](const Key& key) { return !streams_.contains(key) && !host_.reads_beside(key.first, key.second); });
-  const auto is_held = [this](uint64_t session) {
-    return has_script(session) || (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"));
-  };
-  unrouted_.offer(is_held, [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
+// In an eventually consistent keyspace this node may still coordinate an earlier command of the connection on the same
+// key. Then the item must not be sent, and its wait is no sign of a missing leader.
+[[gnu::always_inline]] inline bool Forwarding::waits_for_local_command(const Item& item) const {
+  return consensus::is_convergent(item.command.place().keyspace) && host_.is_behind(item.command);
 }
 
 void Forwarding::pump(const Key& key) {
@@ -238,7 +219,7 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
   while (!stream.refused && stream.sent < std::min(stream.items.size(), stream.window)) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
     CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
-    if (follows_script(next)) break;
+    if (connections_.follows_script(next.command.target())) break;
     const auto [kind, range] = &next == std::exchange(located, nullptr) ? Destination{.range = key.second}
                                                                         : host_.destination(next.command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
@@ -246,7 +227,7 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     const bool gone = kind != Destination::Kind::kRange || passed_by;
     const bool here = gone || host_.leads(range);
     if (here ? stream.sent > 0 : !may_send(range, stream, next)) break;  // earlier ones are still away
-    if (follows_read(stream, next) && !CAIRN_PLANTED("write-passes-read")) {
+    if (stream.follows_read(next) && !CAIRN_PLANTED("write-passes-read")) {
       stream.read_receipts = !CAIRN_PLANTED("deadline-counts-queueing");
       break;
     }
@@ -275,10 +256,9 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
   stream.pumping = false;
   if (stream.items.empty()) {
     end_stream(at);
-    if (outdated_.contains(key)) pump_later(0);
-  } else if (stream.sent == 0 && !follows_script(*stream.items.front())) {
-    if (const OwnedCommand& next = stream.items.front()->command;
-        consensus::is_convergent(next.place().keyspace) && host_.is_behind(next)) {
+    if (connections_.is_outdated(key)) pump_later(0);
+  } else if (stream.sent == 0 && !connections_.follows_script(stream.items.front()->command.target())) {
+    if (waits_for_local_command(*stream.items.front())) {
       stream.patient_until = loop_.now() + wait_for_leader_;  // The earlier commands have their own time limits.
       return;
     }
@@ -297,72 +277,27 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
 bool Forwarding::is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named) const {
   const Instant now = loop_.now();
   return now < std::max(item.arrived, stream.flowed_until) + kClosedClientGrace &&
-         (leader_is_named || now < newborn_until_ || host_.counts_as_led(range));
-}
-
-// True: the unrouted commands of a closed connection may wait for a moment, because ranges have just split or merged.
-bool Forwarding::keeps_unrouted(uint64_t session) {
-  const Instant now = loop_.now();
-  return now < newborn_until_ && now < unrouted_until_.try_emplace(session, now + kClosedClientGrace).first->second;
-}
-
-void Forwarding::withdraw_unrouted(uint64_t session) {
-  unrouted_until_.erase(session);
-  for (const ReplyTarget& target : unrouted_.take(session)) {
-    metrics_.withdrawn.add_owned();
-    host_.deliver(target, kWithdrawn);
-  }
+         (leader_is_named || connections_.has_new_ranges(now) || host_.counts_as_led(range));
 }
 
 // Nothing of the stream is under way, and its client has closed the connection.
 void Forwarding::withdraw(const Key& key) {
   const auto found = streams_.find(key);
-  const Items items = std::exchange(found->second.items, {});
+  const Stream::Items items = std::exchange(found->second.items, {});
   end_stream(found);
   CAIRN_ASSERT(waiting_ >= items.size());
   waiting_ -= items.size();
   metrics_.withdrawn.add_owned(items.size());
   for (const auto& item : items) host_.deliver(item->command.target(), refusal_for(*item, kWithdrawn));
-  withdraw_unrouted(key.first);
-}
-
-bool Forwarding::follows_script(const Item& item) const {
-  const ReplyTarget& target = item.command.target();
-  if (scripts_.empty() || target.kind != ReplyTarget::Kind::kSession) return false;
-  const auto script = scripts_.lower_bound({target.id, 0});
-  return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
-}
-
-// True: `next` is a write, and a read of one of its keys has no answer yet and leaves no receipt.
-bool Forwarding::follows_read(Stream& stream, Item& next) {
-  if (stream.sent == 0) stream.reads = false;
-  if (!stream.reads || !is_write(next.command)) return false;
-  stream.reads = false;
-  for (size_t at = stream.sent; at-- > 0;) {
-    Item& earlier = *stream.items[at];
-    if (is_write(earlier.command) || earlier.log) continue;
-    stream.reads = true;
-    if (earlier.prints().may_share(next.prints())) return true;
-  }
-  return false;
-}
-
-// True: a write of one of the keys of `read`, which is the next to be sent, follows soon.
-bool Forwarding::precedes_write(Stream& stream, Item& read) {
-  const size_t end = std::min(stream.items.size(), stream.sent + 1 + kWriteLookAhead);
-  for (size_t at = stream.sent + 1; at < end; ++at) {
-    Item& later = *stream.items[at];
-    if (is_write(later.command) && later.prints().may_share(read.prints())) return true;
-  }
-  return false;
+  connections_.withdraw(key.first);
 }
 
 // False: no leader is known, it is another one than what was sent before went to, or it has to set a fence first.
 // Or the command would overtake one that still runs here.
 bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
-  if (!unfenced_.empty() && unfenced_.contains(range) && item.command.spec() != &kOutcomeCommand) return false;
+  if (fences_.is_pending(range) && item.command.spec() != &kOutcomeCommand) return false;
   const NodeId leader = host_.leader_of(range);
-  if (leader.value == 0 || (consensus::is_convergent(item.command.place().keyspace) && host_.is_behind(item.command))) {
+  if (leader.value == 0 || waits_for_local_command(item)) {
     pump_later(kRetry);
     return false;
   }
@@ -376,9 +311,9 @@ bool Forwarding::may_send(RangeId range, Stream& stream, Item& item) {
   item.peer = leader;
   item.hop = hop;
   const CommandSpec& spec = *item.command.spec();
-  const bool read_receipt = stream.read_receipts && !stream.long_reads && !is_write(item.command) &&
+  const bool read_receipt = stream.read_receipts && !stream.long_reads && !item.is_write() &&
                             item.command.target().kind == ReplyTarget::Kind::kSession &&
-                            spec.place != CommandPlace::kHome && precedes_write(stream, item);
+                            spec.place != CommandPlace::kHome && stream.precedes_write(item);
   item.log = may_be_doubted(spec) || read_receipt ? host_.known_log(range) : std::nullopt;
   return true;
 }
@@ -390,7 +325,7 @@ bool Forwarding::send_next(Streams::iterator at, Item& item) {
   ++stream.sent;
   item.request = next_request_++;
   item.sent = loop_.now();
-  stream.reads = stream.reads || !(is_write(item.command) || item.log);
+  stream.reads = stream.reads || !(item.is_write() || item.log);
   requests_[item.request] = {at, &item};
   --waiting_;
   metrics_.forwarded.add_owned();
@@ -441,7 +376,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
 void Forwarding::note_progress(const Key& key, Stream& stream) {
   stream.patient_until = stream.heard + wait_for_leader_;
   stream.credits = 0;
-  if (unrouted_.size() > 0) unrouted_.postpone(key.first, stream.patient_until);
+  connections_.postpone(key.first, stream.patient_until);
 }
 
 // A node that does not lead refuses at once. So a command that comes back late has been in the queue of a leader.
@@ -482,7 +417,7 @@ void Forwarding::inquire(Stream& stream, Item& item, const InDoubtWrite& doubt, 
     if (CAIRN_PLANTED("repeat-whatever-is-found")) finding = WriteStatus::kNotApplied;
     settle(request, finding, reply.empty() ? kept : reply);
   };
-  const Consistency level = is_write(item.command) ? item.command.target().consistency : Consistency::kQuorum;
+  const Consistency level = item.is_write() ? item.command.target().consistency : Consistency::kQuorum;
   host_.inquire({item.range, doubt, level, std::max(item.deadline, stream.patient_until), std::move(done)});
 }
 
@@ -492,47 +427,14 @@ void Forwarding::settle(uint64_t request, WriteStatus finding, std::string_view 
   const Request asked = found->second;
   if (finding == WriteStatus::kApplied) return answered(asked, reply);
   // A forwarded read may run again whatever became of it, unless a later write has overtaken it.
-  if (finding == WriteStatus::kNotApplied || (asked.item->log && !is_write(asked.item->command))) {
+  if (finding == WriteStatus::kNotApplied || (asked.item->log && !asked.item->is_write())) {
     take_back(asked.stream->second, *asked.item);
     return pump_later(0);
   }
-  if (!is_write(asked.item->command)) return answered(asked, kNoAnswer);
+  if (!asked.item->is_write()) return answered(asked, kNoAnswer);
   metrics_.lost.add_owned();
-  fence(*asked.item);
+  fences_.add(*asked.item);
   answered(asked, kNobodyTells);
-}
-
-// The write may still be on its way, and its client is about to hear that nobody knows its outcome. The question for
-// that outcome makes a leader refuse it, and all earlier requests of this node.
-void Forwarding::fence(const Item& given_up) {
-  // No leader has the term 0, so a write that names it never runs.
-  if (!given_up.log || given_up.log->term.value == 0 || !is_write(given_up.command)) return;
-  if (CAIRN_PLANTED("given-up-write-unfenced")) return;
-  const auto [at, is_first] = unfenced_.try_emplace(given_up.range);
-  InDoubtWrite& last = at->second;
-  if (given_up.request > last.request) last = {given_up.log->term, given_up.log->commit, given_up.request};
-  if (is_first) ask_for_fence(given_up.range);
-}
-
-void Forwarding::ask_for_fence(RangeId range) {
-  const InDoubtWrite write = unfenced_.at(range);
-  auto done = [this, range, request = write.request](WriteStatus /*finding*/, std::string_view /*reply*/) {
-    if (unfenced_.at(range).request != request) return ask_for_fence(range);
-    unfenced_.erase(range);
-    pump_later(0);
-  };
-  host_.inquire({range, write, Consistency::kQuorum, kNever, std::move(done), true});
-}
-
-// The item may have been applied, or is a read whose reply is that of a lost leader. A command before it that has left
-// no receipt must not run behind it, for it would undo that write, or see more than that read.
-void Forwarding::note_overtaking(Stream& stream, Item& item) {
-  if (!is_write(item.command) && (!item.asking || CAIRN_PLANTED("receipt-passes-doubt"))) return;
-  for (Item& earlier : each_of(stream.items)) {
-    if (&earlier == &item) return;
-    if (!earlier.overtaken && (earlier.log || earlier.doubted))
-      earlier.overtaken = earlier.prints().may_share(item.prints());
-  }
 }
 
 void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
@@ -550,7 +452,7 @@ void Forwarding::on_piece(NodeId from, const ForwardPieceFrame& frame) {
     // The reply of a write cannot be refused, because the write has happened.
     MemoryBudget& budget = host_.memory_budget();
     item->pieces_memory = std::make_unique<MemoryReservation>();
-    if (is_write(item->command) || !takes_memory_turn(*item->command.spec()) ||
+    if (item->is_write() || !takes_memory_turn(*item->command.spec()) ||
         (item->command.spec()->flags & kReadOnly) == 0) {
       budget.reserve(*item->pieces_memory, MemoryConsumer::kConnections, frame.total);
     } else if (!budget.try_reserve_reply(*item->pieces_memory, frame.total)) {
@@ -581,14 +483,14 @@ void Forwarding::answered(Request request, std::string_view reply) {
     stream.flowed_until = stream.heard;
   if (item.large() && !item.asking) large_heard_[item.peer] = stream.heard;
   if (outcome_of(reply) == Outcome::kDone) note_progress(key, stream);
-  if (reply.size() > kReadReceiptBytesMax && !is_write(item.command)) stream.long_reads = true;
+  if (reply.size() > kReadReceiptBytesMax && !item.is_write()) stream.long_reads = true;
   stream.sent_back = stream.sent_back || leaves_slot(reply);
   stream.window = leaves_slot(reply) ? 1 : stream.window + 1;
   if (stream.items.front().get() == &item) {
     keep_spare(std::move(stream.items.front()));
     stream.items.pop_front();
   } else {
-    note_overtaking(stream, item);
+    stream.note_overtaking(item);
     stream.items.erase(std::ranges::find(stream.items, &item, &std::unique_ptr<Item>::get));
   }
   const uint64_t ended = streams_ended_;
@@ -611,7 +513,8 @@ void Forwarding::relay_lost(NodeId peer, NodeId hop) {
 void Forwarding::peer_unsent(NodeId peer, bool large) {
   if (!large) writer_.forget_texts(peer);
   give_back(false, [peer, large](const Item& item) { return item.hop == peer && item.large() == large; });
-  if (waiting_ + unrouted_.size() > 0) pump_later(kRetry);  // not at once: it would be queued for the same peer again
+  if (waiting_ + connections_.queued() > 0)
+    pump_later(kRetry);  // not at once: it would be queued for the same peer again
 }
 
 // Of what waits for an answer, all that `lost` picks. `sent`: it may have run; otherwise it has not.
@@ -641,14 +544,14 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
         ++at;
         continue;
       }
-      const bool may_have_run = sent && is_write(item->command);
-      if (may_have_run) fence(*item);
+      const bool may_have_run = sent && item->is_write();
+      if (may_have_run) fences_.add(*item);
       take_back(stream, *item);
       if (!may_have_run && !too_often && loop_.now() < std::max(item->deadline, stream.patient_until)) {
         ++at;
         continue;
       }
-      if (may_have_run) note_overtaking(stream, *item);
+      if (may_have_run) stream.note_overtaking(*item);
       (may_have_run || may_have_published(*item) ? unknown : expired).push_back(item->command.target());
       --waiting_;
       at = stream.items.erase(at);
@@ -667,8 +570,8 @@ void Forwarding::give_back(bool sent, const std::function<bool(const Item&)>& lo
 }
 
 void Forwarding::client_closed(uint64_t session) {
-  if (!closed_.insert(session).second) return;
-  if (unrouted_.has(session) && !keeps_unrouted(session)) withdraw_unrouted(session);
+  if (closed(session)) return;
+  connections_.client_closed(session);
   std::vector<Key> keys;
   std::set<ForwardWay> ways;
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session;
@@ -683,10 +586,7 @@ void Forwarding::client_closed(uint64_t session) {
 }
 
 void Forwarding::session_closed(uint64_t session) {
-  closed_.erase(session);
-  unrouted_until_.erase(session);
-  scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
-  std::vector<ReplyTarget> dropped = unrouted_.take(session);
+  std::vector<ReplyTarget> dropped = connections_.forget(session);
   const auto drop = [&](const Item& item) {
     dropped.push_back(item.command.target());
     if (item.request != 0) {
@@ -711,20 +611,16 @@ void Forwarding::session_closed(uint64_t session) {
 }
 
 void Forwarding::pump_all() {
-  const auto is_behind_others = [this](uint64_t session) { return has_script(session) || has_outdated(session); };
-  for (const ReplyTarget& target : unrouted_.take_expired(loop_.now(), is_behind_others)) {
-    metrics_.expired.add_owned();
-    host_.deliver(target, kNoRange);
-  }
+  connections_.expire();
   std::vector<Key> keys;
   for (const auto& [key, stream] : streams_) keys.push_back(key);
   for (const Key& key : keys) {
     expire(key);  // first: what nobody takes is always on its way to somebody
     pump(key);
   }
-  route_all();
+  connections_.route_all();
   raise_floor();
-  if (waiting_ + unrouted_.size() > 0) pump_later(4 * kRetry);
+  if (waiting_ + connections_.queued() > 0) pump_later(4 * kRetry);
 }
 
 void Forwarding::raise_floor() {
@@ -757,37 +653,30 @@ Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
   return std::max(due, std::max(item.sent, others) + longer);
 }
 
-// True: what the stream has not sent waits for other commands, and these have their own time limits. A leader may work
-// on one command and refuse the next, so a refusal alone does not show that the stream lacks a leader.
-bool Forwarding::waits_behind_work(const Stream& stream) const {
-  const auto is_at_leader = [](const Item& item) { return item.request != 0 && !item.asking; };
-  return loop_.now() < stream.patient_until ||
-         (stream.sent > 0 && std::ranges::any_of(each_of(stream.items), is_at_leader));
-}
-
 void Forwarding::expire(const Key& key) {
   const auto found = streams_.find(key);
   if (found == streams_.end() || found->second.pumping) return;
   Stream& stream = found->second;
   const Instant now = loop_.now();
-  const bool behind_work = waits_behind_work(stream);
+  const bool behind_work = stream.waits_behind_work(loop_.now());
   std::vector<std::pair<ReplyTarget, std::string_view>> expired;
   for (auto at = stream.items.begin(); at != stream.items.end();) {
     Item* const item = at->get();
     const bool sent = item->request != 0;
-    const bool spared = !sent && (behind_work || follows_script(*item)) && !CAIRN_PLANTED("deadline-counts-queueing");
+    const bool spared = !sent && (behind_work || connections_.follows_script(item->command.target())) &&
+                        !CAIRN_PLANTED("deadline-counts-queueing");
     if (spared && !stream.refused) break;  // So are all behind it.
     if (spared || now < (sent ? answer_due(stream, *item) : item->deadline)) {
       ++at;
       continue;
     }
-    const bool writes = is_write(item->command);
+    const bool writes = item->is_write();
     expired.emplace_back(item->command.target(), refusal_for(*item, !sent    ? kNoLeader
                                                                     : writes ? kNoOutcome
                                                                              : kNoAnswer));
     if (sent) {
-      fence(*item);
-      note_overtaking(stream, *item);
+      fences_.add(*item);
+      stream.note_overtaking(*item);
       requests_.erase(item->request);
       --stream.sent;
     } else {
@@ -804,7 +693,7 @@ void Forwarding::expire(const Key& key) {
 
 void Forwarding::fail_all(std::string_view error) {
   auto streams = std::exchange(streams_, {});
-  const std::vector<ReplyTarget> unrouted = unrouted_.take_all();
+  const std::vector<ReplyTarget> unrouted = connections_.take_all();
   ++streams_ended_;
   requests_.clear();
   waiting_ = 0;

@@ -1,0 +1,66 @@
+// What the classes that forward commands need from their node, and what they count.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/memory_budget.h"
+#include "base/metrics.h"
+#include "base/types.h"
+#include "server/call/command_call.h"
+#include "server/routing/forward/in_doubt_resolver.h"
+
+namespace cairn::server {
+
+struct ForwardingMetrics {
+  Counter forwarded;  // sent to another node
+  Counter refused;    // answered: not the leader
+  Counter expired;    // no leader, or no range, within cluster.wait_for_leader
+  Counter doubted;    // the reply was lost, and a leader was asked for it
+  Counter lost;       // nobody could tell the outcome
+  Counter withdrawn;  // had to wait, and its client had closed the connection
+};
+
+// Where a command runs, by the ranges as they are now.
+struct Destination {
+  enum class Kind : uint8_t {
+    kRange,
+    kUnknown,   // no range has its slot just now
+    kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
+    kDeleted,   // its keyspace: the reply is kKeyspaceDeleted
+    kSplit,     // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
+  };
+  Kind kind = Kind::kRange;
+  RangeId range = {};
+};
+
+class ForwardingHost {
+ public:
+  virtual ~ForwardingHost() = default;
+  // `range`: the one that the command was added for.
+  virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
+  virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
+  // Whether this node still coordinates an earlier command of the same connection on a convergent key of `command`.
+  virtual bool is_behind(const OwnedCommand& /*command*/) const { return false; }
+  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
+  // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
+  // splits, merges or has just been replaced. While all its nodes answer, it only passes from one leader to the next.
+  virtual bool counts_as_led(RangeId /*range*/) const { return false; }
+  // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
+  virtual bool leads(RangeId range) = 0;
+  virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
+  // Who should get a command of the range; 0 = unknown, this node = it is about to lead (wait).
+  virtual NodeId leader_of(RangeId range) = 0;
+  virtual void learn_leader(RangeId range, NodeId leader) = 0;
+  virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
+  // None: the range keeps no receipts, so nobody can be asked about its writes.
+  virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }
+  virtual void inquire(InDoubtQuery inquiry) = 0;
+  // Brings a command that waited for its range to where it runs; `deadline` goes with it. False: its range is still
+  // unknown. May deliver replies before it returns.
+  virtual bool resume(const CommandCall& call, Instant deadline) = 0;
+};
+
+}  // namespace cairn::server
