@@ -61,6 +61,8 @@ void Node::tick() {
   leaderships_.hand_back();
   data_plane_.repairs().tick();
   health_.tick(now);
+  leaderships_.hand_over_if_unhealthy(now);
+  health_.refuse_writes_without_space();
   readiness_.tick(now);
   scrubs_.tick();
   memory_.tick();

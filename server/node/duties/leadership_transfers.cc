@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kHandoverPause = 2 * kSecond;  // after a handover was asked for
+constexpr Duration kUnhealthyRetryPause = 500 * kMillisecond;  // Between two attempts for the same range.
+constexpr Duration kHandoverPause = 2 * kSecond;               // after a handover was asked for
 constexpr size_t kHandoversAtOnce = 4;
 constexpr size_t kReplicasAHandover = 256;  // one more at once for so many
 
@@ -80,6 +81,50 @@ bool LeadershipTransfers::hand_over_all() {
     if (const NodeId to = successor(*replica); to.value != 0) replica->step(consensus::Transfer{to});
   }
   return leading;
+}
+
+void LeadershipTransfers::hand_over_if_unhealthy(Instant now) {
+  // The peers must know of the problem first, or they would hand the leaderships straight back.
+  const HealthReport& reported = health_.own_report();
+  const bool slow = reported.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
+  if (!state_.full.own && !slow && unhealthy_retry_at_.empty() && reported.unwell.empty()) return;
+  if (state_.full.own && reported.has_room) return;
+  std::map<RangeId, Instant> again;
+  for (const auto& [id, replica] : data_plane_.replicas()) {
+    const bool must = state_.full.own || !replica->writable();
+    if (!replica->core().may_propose() || (!must && !slow)) continue;
+    const auto tried = unhealthy_retry_at_.find(id);
+    if (tried != unhealthy_retry_at_.end() && now < tried->second) {
+      again.insert(*tried);
+      continue;
+    }
+    again[id] = now + kUnhealthyRetryPause;
+    if (const NodeId to = healthier_successor(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
+  }
+  unhealthy_retry_at_ = std::move(again);
+}
+
+// Returns a voter that has caught up and has free space, or 0. Its disk must be fast too: if the load strains all
+// disks, a new leader helps nobody. With `must`, this node cannot lead the range at all, so a slow voter will do.
+NodeId LeadershipTransfers::healthier_successor(const Replica& replica, bool must) const {
+  const consensus::Status status = replica.core().status();
+  NodeId best;
+  std::pair<bool, LogIndex> best_rank;
+  for (const consensus::PeerStatus& peer : status.peers) {
+    const NodeId node = peer.member.node;
+    if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable ||
+        !health_.takes_leadership(node, replica.range()))
+      continue;
+    if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+    // A build without findings knows of no probation, and would hand the range straight back.
+    const bool keeps_it = health_.own_report().disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
+    const std::pair rank(keeps_it && health_.disk_pace(node) == DiskPace::kFine && !health_.is_poor_leader(node),
+                         peer.match);
+    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
+    best = node;
+    best_rank = rank;
+  }
+  return best;
 }
 
 }  // namespace cairn::server

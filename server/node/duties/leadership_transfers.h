@@ -1,5 +1,5 @@
-// Hands the leadership of ranges to other nodes: of a range that the slot map advertises on another node, and of all
-// ranges before this node stops.
+// Hands the leadership of ranges to other nodes: to the node that the slot map advertises, away from this node while it
+// is unhealthy, and away from this node before it stops.
 #pragma once
 
 #include <map>
@@ -18,15 +18,19 @@ class LeadershipTransfers : NodePart {
   // Hands leaderships to the nodes that the slot map advertises, if their replicas have caught up. It takes a few
   // ranges at a time, so call it often.
   void hand_back();
+  // Hands leaderships away while the local disk is full or slow, this node is on probation, or a replica is read-only.
+  void hand_over_if_unhealthy(Instant now);
   // Hands away every leadership that another voter could take. Call it again as long as it returns true.
   bool hand_over_all();
 
  private:
   NodeId successor(const Replica& replica) const;
+  NodeId healthier_successor(const Replica& replica, bool must) const;
 
   const NodeHealthMonitor& health_;
   // A handover of this range to this node is not tried again before the given time.
   std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;
+  std::map<RangeId, Instant> unhealthy_retry_at_;  // When hand_over_if_unhealthy() may try each range again.
 };
 
 }  // namespace cairn::server

@@ -16,7 +16,6 @@ constexpr Duration kChangeEvery = 200 * kMillisecond;
 constexpr size_t kReplicasATick = 1000;
 constexpr Duration kIdleSurveyEach = 20 * kMillisecond;  // between two surveys of an idle node, for each replica
 constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for so long: a copy lags
-constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
 constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
@@ -44,8 +43,6 @@ void NodeHealthMonitor::tick(Instant now) {
     nothing_happened(now) ? tell(now) : begin_survey(now);
   }
   if (survey_) look_on(now);
-  hand_away(now);
-  refuse_writes();
 }
 
 // The others shall know at once who leads, and where they can hand leadership to.
@@ -355,52 +352,10 @@ bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
 }
 
-// ---- full and slow disks ----
-
-// To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
-// the load, a change of leaders helps nobody.
-void NodeHealthMonitor::hand_away(Instant now) {
-  // The disk counts as the others have heard it.
-  const bool slow = own_.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
-  if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
-  if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
-  std::map<RangeId, Instant> again;
-  for (const auto& [id, replica] : data_plane_.replicas()) {
-    const bool must = state_.full.own || !replica->writable();
-    if (!replica->core().may_propose() || (!must && !slow)) continue;
-    const auto tried = away_at_.find(id);
-    if (tried != away_at_.end() && now < tried->second) {
-      again.insert(*tried);
-      continue;
-    }
-    again[id] = now + kAwayPause;
-    if (const NodeId to = relief_for(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
-  }
-  away_at_ = std::move(again);
-}
-
-// `must`: this node cannot lead the range at all, so even a poor leader is better. 0: no voter is fit.
-NodeId NodeHealthMonitor::relief_for(const Replica& replica, bool must) const {
-  const consensus::Status status = replica.core().status();
-  NodeId best;
-  std::pair<bool, LogIndex> best_rank;
-  for (const consensus::PeerStatus& peer : status.peers) {
-    const NodeId node = peer.member.node;
-    if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, replica.range()))
-      continue;
-    if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-    // A build without findings knows of no probation, and would hand the range straight back.
-    const bool keeps_it = own_.disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
-    const std::pair rank(keeps_it && disk_pace(node) == DiskPace::kFine && !is_poor_leader(node), peer.match);
-    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
-    best = node;
-    best_rank = rank;
-  }
-  return best;
-}
+// ---- full disks ----
 
 // A write that a majority cannot store would only wait: it is refused with the reason.
-void NodeHealthMonitor::refuse_writes() {
+void NodeHealthMonitor::refuse_writes_without_space() {
   std::vector<NodeId> full;
   for (const auto& [id, peer] : peers_) {
     if (state_.peer(id).reachable && !state_.has_room(id, loop_.now())) full.push_back(id);

@@ -1,6 +1,6 @@
 // Exchanges health reports with the other nodes: about disks, clocks, and the replicas of the ranges that each node
-// leads. So every node can say how the cluster is. It also hands leaderships away if the local disk is full or slow
-// or this node is on probation, and has writes refused that no majority has room for.
+// leads. So every node can say how the cluster is. It also makes replicas refuse the writes that no majority has disk
+// space for.
 #pragma once
 
 #include <deque>
@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/transport.h"
-#include "server/node/data_plane/compaction_gauge.h"
+#include "server/node/duties/compaction_gauge.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::server {
@@ -22,6 +22,8 @@ class NodeHealthMonitor : NodePart {
   explicit NodeHealthMonitor(const NodePart& part) : NodePart(part) {}
 
   void tick(Instant now);
+  // Tells each local replica whether too few of its voters have disk space to commit a write. Call it on every tick.
+  void refuse_writes_without_space();
   // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
   void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed);
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
@@ -32,6 +34,8 @@ class NodeHealthMonitor : NodePart {
   // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
   // local one.
   bool is_poor_leader(NodeId node) const;
+  DiskPace disk_pace(NodeId node) const;
+  const HealthReport& own_report() const { return own_; }  // The report that this node has sent last.
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
   const HealthSummary& summary() const;
@@ -83,7 +87,6 @@ class NodeHealthMonitor : NodePart {
   };
 
   const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
-  DiskPace disk_pace(NodeId node) const;
   void watch_nodes(Instant now);
   bool changed() const;
   uint64_t leaderships() const;
@@ -101,9 +104,6 @@ class NodeHealthMonitor : NodePart {
   void extend_unchanged_reports(Instant now);
   bool refuses_entries() const;  // See HealthReport::log_full.
   void look_for_room(Instant now);
-  void hand_away(Instant now);
-  NodeId relief_for(const Replica& replica, bool must) const;
-  void refuse_writes();
   HealthView view() const;
 
   std::map<NodeId, Peer> peers_;
@@ -132,8 +132,7 @@ class NodeHealthMonitor : NodePart {
   Pauses pauses_;
   RangeId newest_range_;
   Instant settled_at_ = 0;
-  std::map<RangeId, Instant> away_at_;  // The leaderships that are being handed away, and when to try again.
-  Instant room_at_ = 0;                 // From then on the local disk counts as having room, unless it is full again.
+  Instant room_at_ = 0;    // From then on the local disk counts as having room, unless it is full again.
   bool refusing_ = false;  // Some peer's disk was full at the last tick, so replicas may be refusing writes.
   mutable std::optional<HealthSummary> summary_;
   mutable Instant summary_at_ = 0;

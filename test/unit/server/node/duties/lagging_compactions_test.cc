@@ -1,7 +1,7 @@
 // Nodes whose compactions do not keep up with their writes.
 #include <catch2/catch.hpp>
 
-#include "server/node/data_plane/compaction_gauge.h"
+#include "server/node/duties/compaction_gauge.h"
 #include "server/replica/replica.h"
 #include "test/support/node_harness.h"
 #include "test/support/starved_background.h"

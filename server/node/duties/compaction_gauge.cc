@@ -1,4 +1,4 @@
-#include "server/node/data_plane/compaction_gauge.h"
+#include "server/node/duties/compaction_gauge.h"
 
 #include "base/plant.h"
 #include "storage/tablet/write_pacer.h"
