@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "consensus/quorum_rule.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -192,8 +193,8 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
   const Directory& directory = *facts.directory;
-  if (directory.level() < kOrdersLevel || facts.group0 == nullptr)
-    return refusal(fmt::format("the cluster is below level {}, or this node has not read its rows", kOrdersLevel));
+  if (facts.group0 == nullptr) return refusal("this node has not read the rows of the system range yet");
+  if (directory.level() < kOrdersLevel) return refusal(level_too_low("recovery from a lost majority", kOrdersLevel));
   for (const NodeId id : lost) {
     if (!directory.all_nodes().contains(id)) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
     if (facts.reaches(id) || facts.node(id).heard) return refusal(fmt::format("node {} answers", id.value));
