@@ -6,7 +6,6 @@
 #include "server/net/peer_transport.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
-#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 namespace {
@@ -52,17 +51,19 @@ void CertificateWatch::try_next_peer(const NodeAdmin& node, PeerTransport& trans
   if (next == nullptr) return;
   peers_[next->id].due = now + kTrialEvery;
   transport.try_tls(next->addresses.peer,
-                    [this, id = next->id](const Result<std::string>& refusal) { note_trial(id, refusal); });
+                    [this, id = next->id](const Result<TlsTrial>& trial) { note_trial(id, trial); });
 }
 
 // A peer that does not answer gives no verdict, so the last one stands.
-void CertificateWatch::note_trial(NodeId id, const Result<std::string>& refusal) {
+void CertificateWatch::note_trial(NodeId id, const Result<TlsTrial>& trial) {
   const auto found = peers_.find(id);
   if (found == peers_.end()) return;
   Peer& peer = found->second;
-  if (!refusal || !refusal->empty()) peer.due = std::min(peer.due, clock_.now() + kFailedTrialEvery);
-  if (!refusal || std::exchange(peer.refusal, *refusal) == *refusal || refusal->empty()) return;
-  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, *refusal));
+  if (!trial || !trial->refusal.empty()) peer.due = std::min(peer.due, clock_.now() + kFailedTrialEvery);
+  if (!trial) return;
+  peer.expired = trial->peer_expired;
+  if (std::exchange(peer.refusal, trial->refusal) == trial->refusal || trial->refusal.empty()) return;
+  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, trial->refusal));
 }
 
 TlsFindings CertificateWatch::findings() const {
@@ -70,7 +71,7 @@ TlsFindings CertificateWatch::findings() const {
   if (tls_.has_expired(TlsUse::kPeer)) return found;  // That explains all refusals, and has a message of its own.
   for (const auto& [id, peer] : peers_) {
     if (peer.refusal.empty()) continue;
-    auto& list = peer.refusal.contains(kHasExpiredOn) ? found.of_expired_peers : found.of_peers;
+    auto& list = peer.expired ? found.of_expired_peers : found.of_peers;
     list.push_back(text_of_refusal(id, peer.refusal));
   }
   return found;

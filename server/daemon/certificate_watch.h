@@ -15,6 +15,7 @@ namespace cairn::server {
 
 class NodeAdmin;
 class PeerTransport;
+struct TlsTrial;
 
 // Thread safety: on the range loop, which must be that of `transport`.
 class CertificateWatch {
@@ -30,12 +31,13 @@ class CertificateWatch {
 
   struct Peer {
     Instant due = 0;
-    std::string refusal;  // Why the last conclusive handshake was refused. Empty: it succeeded.
+    std::string refusal;   // Why the last conclusive handshake was refused. Empty: it succeeded.
+    bool expired = false;  // The cause of `refusal` is that the peer's certificate has expired.
   };
 
   void look_at_own(const config::NodeConfig& config);
   void try_next_peer(const NodeAdmin& node, PeerTransport& transport);
-  void note_trial(NodeId id, const Result<std::string>& refusal);
+  void note_trial(NodeId id, const Result<TlsTrial>& trial);
 
   const NodeTls& tls_;
   const Clock& clock_;

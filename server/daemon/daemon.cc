@@ -498,7 +498,7 @@ class Daemon {
     env.data = &data_net_;
     env.log = log_line;
     env.fatal = [this](const Error& error) {
-      die(error, ending_.zero_only_if_removed && tells_of_removal(error) ? kExitClean : exit_code(error));
+      die(error, ending_.zero_only_if_removed && node_.joining().refused_as_removed() ? kExitClean : exit_code(error));
     };
     env.session_output = [this](uint64_t session) { clients_.output_ready(session); };
     return {.data_plane = env, .link_loop = &link_loop_, .links = &link_net_};

@@ -22,6 +22,7 @@ struct PeerTransport::Call {
   std::string address, secret, nonce, request, buffer;
   CallDone done;
   std::shared_ptr<const TlsContext> on_trial;  // not null: the call is one of try_tls()
+  bool peer_expired = false;                   // See TlsTrial.
   NodeId member;                               // not 0: the call is one of call_admin()
   Instant answer_by = 0;                       // of such a call
   bool in_doubt = false;                       // Such a call's request has left, and no answer has come yet.
@@ -40,6 +41,7 @@ struct PeerTransport::Call {
   bool failed(const ErrorCodeT& error) {
     if (!error) return false;
     if (on_trial && !socket.failure().empty()) {
+      peer_expired = socket.tls()->peer_expired();
       finish(socket.failure());
       return true;
     }
@@ -68,10 +70,14 @@ void PeerTransport::call_admin(NodeId node, const std::string& address, std::str
   begin(call);
 }
 
-void PeerTransport::try_tls(const std::string& address, CallDone done) {
+void PeerTransport::try_tls(const std::string& address, std::function<void(const Result<TlsTrial>&)> done) {
   auto call = std::make_shared<Call>(loop_.context());
   call->address = address;
-  call->done = std::move(done);
+  // Only Call::finish() runs this callback, so the call is still alive then.
+  call->done = [trial = call.get(), done = std::move(done)](const Result<std::string>& refusal) {
+    if (!refusal) return done(refusal.error());
+    done(TlsTrial{*refusal, trial->peer_expired});
+  };
   call->on_trial = tls_ != nullptr ? tls_->context(TlsUse::kPeer) : nullptr;
   call->on_trial ? begin(call) : call->finish(Error{ErrorCode::kUnavailable, "peer.tls is off here"});
 }

@@ -22,6 +22,12 @@ namespace cairn::server {
 class NodeTls;
 class TlsContext;
 
+// The result of a trial handshake with a peer.
+struct TlsTrial {
+  std::string refusal;        // Why one side refuses the other. Empty if the handshake has succeeded.
+  bool peer_expired = false;  // The cause is an expired certificate of the peer.
+};
+
 struct PeerNetMetrics {
   Counter frames_sent, frames_received, bytes_sent, bytes_received, connects, disconnects, dropped, refused_handshakes;
   Counter plain_accepted;  // connections without TLS that other nodes have open now
@@ -53,9 +59,9 @@ class PeerTransport final : public Transport {
   using AdminCalls = std::function<void(std::string_view request, CallDone done)>;
   void serve_admin_calls(AdminCalls serve) { admin_calls_ = std::move(serve); }
 
-  // Makes a handshake of TLS with the present certificates, and hangs up. `done` gets why one side refuses the other,
-  // or an empty text. An error means that there is no verdict: the peer does not answer, or one side has no TLS.
-  void try_tls(const std::string& address, CallDone done);
+  // Makes a handshake of TLS with the present certificates, and hangs up. An error means that there is no verdict: the
+  // peer does not answer, or one side has no TLS.
+  void try_tls(const std::string& address, std::function<void(const Result<TlsTrial>&)> done);
 
   // Takes over a connection that PeerListener has accepted and checked.
   void adopt(PeerSocket socket, const PeerHello& hello);

@@ -11,5 +11,7 @@ namespace cairn::server {
 inline constexpr size_t kReplyBytesMax = size_t{256} << 20;
 inline constexpr std::string_view kReplyTooLong =
     "ERR the reply would take more than 268435456 bytes; ask for it in parts";
+inline constexpr std::string_view kListingTooLong =
+    "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key";
 
 }  // namespace cairn::server

@@ -19,7 +19,7 @@ std::string verification_fault(int error, X509& certificate) {
   const CertificateFacts facts = facts_of(certificate);
   const std::string whose = fmt::format("its certificate ({})", facts.subject);
   switch (error) {
-    case X509_V_ERR_CERT_HAS_EXPIRED: return fmt::format("{}{}{}", whose, kHasExpiredOn, utc_text(facts.ends));
+    case X509_V_ERR_CERT_HAS_EXPIRED: return fmt::format("{} has expired on {}", whose, utc_text(facts.ends));
     case X509_V_ERR_CERT_NOT_YET_VALID: return fmt::format("{} is not valid before {}", whose, utc_text(facts.begins));
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
@@ -101,7 +101,9 @@ struct TlsStream::Callbacks {
     X509* certificate = X509_STORE_CTX_get_current_cert(check);
     if (certificate == nullptr) return 0;
     if (good == 0) {
-      stream.failure_ = verification_fault(X509_STORE_CTX_get_error(check), *certificate);
+      const int error = X509_STORE_CTX_get_error(check);
+      stream.peer_expired_ = error == X509_V_ERR_CERT_HAS_EXPIRED;
+      stream.failure_ = verification_fault(error, *certificate);
       return 0;
     }
     if (X509_STORE_CTX_get_error_depth(check) > 0) return 1;

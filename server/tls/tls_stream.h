@@ -21,7 +21,6 @@ inline constexpr size_t kTlsRecordBytes = 16 * 1024;
 // The text of a failed handshake contains one of these if that is its cause.
 inline constexpr std::string_view kForeignAuthority = "is from an unknown CA";
 inline constexpr std::string_view kSpeaksNoTls = "it does not speak TLS";
-inline constexpr std::string_view kHasExpiredOn = " has expired on ";
 
 // Thread safety: one thread at a time.
 class TlsStream {
@@ -44,6 +43,8 @@ class TlsStream {
 
   State state() const { return state_; }
   const std::string& failure() const { return failure_; }  // for people, of the other side: "its certificate ..."
+  // Whether the handshake has failed because a certificate of the other side has expired.
+  bool peer_expired() const { return peer_expired_; }
 
   void feed(std::string_view bytes);   // from the other side
   void shake();                        // goes on with the handshake as far as it can; this computes
@@ -75,6 +76,7 @@ class TlsStream {
   size_t taken_ = 0, sent_ = 0;  // The bytes already consumed of `input_` and of `output_`.
   size_t written_ = 0;
   std::string failure_;
+  bool peer_expired_ = false;
 };
 
 }  // namespace cairn::server

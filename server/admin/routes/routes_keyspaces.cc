@@ -435,7 +435,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
              fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
     if (reply.status == 200) return s_.jobs->end(job_, Job::State::kDone);
     const std::string reason = json::parse(reply.body).value("detail", "");
-    s_.jobs->end(job_, reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed, reason);
+    s_.jobs->end(job_, state_of_unfinished_backup(reason), reason);
   }
 
   const AdminSources& s_;

@@ -65,12 +65,15 @@ Job job_of_ended_backup(const BackupCatalog::Ended& ended) {
           .serial = ended.serial,
           .done = ended.bytes,
           .total = ended.bytes};
-  const Job::State failure = ended.text.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed;
-  ended.good ? job.end(Job::State::kDone) : job.end(failure, ended.text);
+  ended.good ? job.end(Job::State::kDone) : job.end(state_of_unfinished_backup(ended.text), ended.text);
   return job;
 }
 
 }  // namespace
+
+Job::State state_of_unfinished_backup(std::string_view reason) {
+  return reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed;
+}
 
 void Job::end(State result, std::string why) {
   state = result;

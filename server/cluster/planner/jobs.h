@@ -63,6 +63,9 @@ struct Job {
   void end(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
+
+// Returns kCancelled or kFailed for a backup job that did not succeed, from the reason that the catalog has stored.
+Job::State state_of_unfinished_backup(std::string_view reason);
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/call/outcome.h"
+#include "server/resp/reply_limit.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
@@ -109,9 +110,7 @@ bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
 }
 
 void OrderedWalk::ask_long_values() {
-  if (bytes_ > kReplyMax)
-    return fail(
-        "ERR the reply takes more than 268435456 bytes: use CAIRN.RANGE with a LIMIT, and go on behind its last key");
+  if (bytes_ > kReplyMax) return fail(kListingTooLong);
   const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
   if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;

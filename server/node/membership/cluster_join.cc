@@ -10,6 +10,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
+#include "server/node/membership/join_refusal.h"
 #include "server/node/membership/restore.h"
 #include "server/replica/replica.h"
 
@@ -20,12 +21,6 @@ constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
 constexpr Duration kUnansweredTold = 3 * kSecond;  // a node that waits to join asks more often
 constexpr size_t kUnansweredMax = 8;
-constexpr std::string_view kNobodyAnswers = "and nobody answers at its new address";  // nodes compare this text
-constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
-constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
-constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
-constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
-constexpr std::string_view kWasRemoved = "has been removed from the cluster";            // and this one
 
 std::string refusal_frame(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -55,8 +50,6 @@ std::string removed_text(NodeId node) {
   return fmt::format("node {} {}. To use this machine again, start it with an empty data directory and --join",
                      node.value, kWasRemoved);
 }
-
-bool tells_of_removal(const Error& error) { return error.message.contains(kWasRemoved); }
 
 Result<void> ClusterJoin::load() {
   const Identity& identity = state_.identity;
@@ -103,7 +96,7 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
   };
   if (!reply) {
     // An older build cannot read the newer fields. They are left out one after the other, and announced later.
-    if (reply.error().message.contains(kNotServed)) {
+    if (parse_join_refusal(reply.error().message) == JoinRefusal::kUnknownRequest) {
       const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
       if (!had_name) names_tls_port_ = false;
     }
@@ -120,8 +113,10 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
     return again("asked a node that does not lead the system range");
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
-    if (answer->detail == kLevelTooLow && !std::exchange(names_level_, true)) return ask(attempt);
-    if (answer->detail == kNameClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
+    const JoinRefusal refusal = parse_join_refusal(answer->detail);
+    if (refusal == JoinRefusal::kNeedsLevel && !std::exchange(names_level_, true)) return ask(attempt);
+    if (refusal == JoinRefusal::kNeedsClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
+    refused_as_removed_ = refusal == JoinRefusal::kRemoved;
     env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
     return;
   }
@@ -144,8 +139,9 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
 
 // Once: the same answer comes many times a second.
 void ClusterJoin::tell_of_wrong_address(const Error& answer) {
-  if (answer.message.contains(kAdvertiseAdvice) && std::exchange(wrong_address_, answer.message) != answer.message)
-    loop_.note(LogLevel::kWarn, answer.message);
+  const JoinRefusal refusal = parse_join_refusal(answer.message);
+  if (refusal != JoinRefusal::kWrongAddress && refusal != JoinRefusal::kStillAtOldAddress) return;
+  if (std::exchange(wrong_address_, answer.message) != answer.message) loop_.note(LogLevel::kWarn, answer.message);
 }
 
 // From here on the others hear of this life.
@@ -286,7 +282,9 @@ void ClusterJoin::announce_addresses() {
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
       if (answer->cluster == state_.identity.cluster) {
-        env_.fatal(Error{answer->detail.contains(kNobodyAnswers) ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
+        const JoinRefusal refusal = parse_join_refusal(answer->detail);
+        refused_as_removed_ = refusal == JoinRefusal::kRemoved;
+        env_.fatal(Error{refusal == JoinRefusal::kStillAtOldAddress ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
                          to + " has refused this node: " + answer->detail});
       } else if (strangers_.insert(to).second) {
         loop_.note(LogLevel::kWarn,

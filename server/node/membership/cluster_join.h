@@ -25,8 +25,7 @@ class PlannerDriver;
 struct AdviceFacts;
 struct NodeRecord;
 
-std::string removed_text(NodeId node);      // The message of a node that was removed from its cluster.
-bool tells_of_removal(const Error& error);  // Whether the error has that message, also as the refusal of another node.
+std::string removed_text(NodeId node);  // The message of a node that was removed from its cluster.
 
 class ClusterJoin : NodePart {
  public:
@@ -57,6 +56,8 @@ class ClusterJoin : NodePart {
   void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
                  Duration patience = kAnswerLimit);
   void add_address_facts(AdviceFacts& facts) const;
+  // Whether the fatal error of this node is a member's answer that the node was removed from the cluster.
+  bool refused_as_removed() const { return refused_as_removed_; }
 
  private:
   struct ReturnCheck;
@@ -129,7 +130,8 @@ class ClusterJoin : NodePart {
   uint64_t announcements_ = 0;  // This counter chooses the member that gets the next announcement.
   // The addresses that were logged already, so that each is logged once.
   std::set<std::string> announced_to_, strangers_;
-  std::string wrong_address_;        // The last logged complaint about this node's own peer address.
+  std::string wrong_address_;  // The last logged complaint about this node's own peer address.
+  bool refused_as_removed_ = false;
   bool addresses_accepted_ = false;  // A member has answered that this node's addresses are recorded.
   std::string announce_to_;          // The address to which the last answer has referred this node, or empty.
   std::set<NodeId> told_;            // The peers that have been told of this run of the process and of its address.

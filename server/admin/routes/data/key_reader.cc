@@ -9,6 +9,7 @@
 #include "server/commands/generic/scan.h"
 #include "server/coordination/clients/admin_command_runner.h"
 #include "server/node/node_admin.h"
+#include "server/resp/reply_limit.h"
 #include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
 
@@ -19,7 +20,6 @@ using nlohmann::json;
 
 constexpr std::string_view kSeriesTypeName = "TSDB-TYPE", kDocumentTypeName = "ReJSON-RL",
                            kFilterTypeName = "MBbloom--";
-constexpr std::string_view kTooLongToSend = "ERR the reply ";  // Both errors about replies beyond 256 MiB begin so.
 
 std::string_view shown_type(std::string_view type) {
   return type == kSeriesTypeName     ? "series"
@@ -124,7 +124,7 @@ void KeyReader::read(const std::vector<Command>& commands, std::function<void(co
         for (std::string_view rest = *bytes; replies.size() < count;) {
           PartialReply& reply = replies.emplace_back(PartialReply::take(rest));
           if (reply.type != '-' || reply.text.starts_with("WRONGTYPE")) continue;
-          if (!reply.text.starts_with(kTooLongToSend))
+          if (reply.text != kReplyTooLong && reply.text != kListingTooLong)
             return self->fail({.status = 503, .detail = std::string(reply.text)});
           reply.cut = true;
         }
