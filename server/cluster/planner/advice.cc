@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kBlockedJobsTold = 3;
 
-// So many copies may be lost, and the rest is a majority.
+// Returns how many replicas can fail while the others still form a majority.
 size_t spare_copies(size_t copies) { return (copies - 1) / 2; }
 
 // The zones of a cluster, or its machines: groups of nodes that fail together. A node that names none is a domain of
@@ -23,9 +23,9 @@ size_t spare_copies(size_t copies) { return (copies - 1) / 2; }
 class FailureDomains {
  public:
   using RangesByDomain = std::map<std::string_view, std::vector<RangeId>>;
-  // The ranges that have no majority without a domain.
+  // For each zone or machine, the ranges that would lose their majority if it failed.
   struct Dependents {
-    RangesByDomain needless;  // The nodes allow a better place for their copies.
+    RangesByDomain needless;  // A better placement on the existing nodes would avoid the dependency.
     RangesByDomain forced;
   };
 
@@ -64,7 +64,8 @@ class FailureDomains {
   }
 
   std::map<NodeId, std::string_view> domain_of_;  // Nodes that name no domain are left out.
-  std::map<std::string_view, size_t> nodes_in_;   // The number of nodes that stay, by domain.
+  // The number of nodes in each domain, without those that are being decommissioned.
+  std::map<std::string_view, size_t> nodes_in_;
 };
 
 class Adviser {
@@ -185,7 +186,8 @@ class Adviser {
     }
   }
 
-  // Many clusters live in one zone on purpose, but several nodes on a single machine only look safe. So that is told.
+  // Warns of ranges that depend on one machine, even if the cluster has no other. Many clusters use one zone on
+  // purpose, but several nodes on one machine only look fault tolerant.
   void tell_machines() {
     const FailureDomains machines(facts_.nodes, &AdviceFacts::Node::machine);
     const auto [needless, forced] = machines.dependents(facts_.ranges);
@@ -250,7 +252,8 @@ class Adviser {
     return fmt::format("{:.1f} MiB", static_cast<double>(bytes) / (1U << 20));
   }
 
-  // Only the first split hurts: after it, every command that crosses is a transaction anyway.
+  // Advises on a keyspace with multi-slot commands that has outgrown the split size. Only its first split costs speed:
+  // from then on, such commands run as distributed transactions anyway.
   void tell_size(const AdviceFacts::Keyspace& keyspace) {
     const uint64_t limit = sharding::size_limit(facts_.split_bytes, keyspace.verdict.traffic);
     if (!keyspace.verdict.traffic.crosses || keyspace.largest_bytes <= facts_.split_bytes) return;
@@ -319,7 +322,8 @@ class Adviser {
   void tell_table_indexes(const AdviceFacts::Node& node) {
     if (!node.table_indexes) return;
     const auto [all_bytes, least_bytes, bytes_max] = *node.table_indexes;
-    // Indexes get half of a budget, and filters are read only if they leave an eighth of that half free.
+    // Returns the memory budget that would fit `bytes` of SSTable indexes. They get half of the budget, and Bloom
+    // filters are loaded only if an eighth of that half stays free.
     const auto budget_for = [](uint64_t bytes) { return mebibytes_text(bytes / 2 * 5 + (1U << 20)); };
     if (least_bytes <= bytes_max) {
       return note(
@@ -394,7 +398,8 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
       if (led == nullptr) continue;
       keyspace.bytes += led->bytes;
       keyspace.largest_bytes = std::max(keyspace.largest_bytes, led->bytes);
-      // A range that is led where its clients are stays whole on purpose, until that node's loop is full.
+      // A hot range whose leader is on the node of its clients is not split on purpose, until that node's event loop is
+      // saturated.
       const bool is_at_clients = led->clients.node == led->leader && !planner.node(led->leader).loop_is_full;
       if (led->hot_split != 0 && led->healthy && !is_at_clients && !directory.with_orders().contains(span.range))
         keyspace.hot_load = std::max(keyspace.hot_load, led->load);

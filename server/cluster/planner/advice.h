@@ -1,6 +1,6 @@
-// What an operator should know beyond the health of the copies, and the next step: jobs that are blocked, a recovery
-// that is half done, zones and machines, versions, addresses at which nobody answers, splits that would hurt, disks
-// that fill, full keyspaces, and backups that fail. Pure.
+// Produces the warnings and notes of the cluster status that do not concern replica health, each with a next step for
+// the operator. They cover blocked jobs, an unfinished recovery, failure domains, mixed versions, unreachable
+// addresses, costly splits, filling disks, full keyspaces and failed backups. It does no I/O.
 #pragma once
 
 #include <map>
@@ -25,8 +25,9 @@ struct AdviceFacts {
     uint32_t level = 0;        // The highest format version (cluster level) that the node's build can read.
     bool stale_users = false;
     std::string machine = {};
-    std::optional<DiskFacts> disk = {};                 // None: it is not known, or the disk is full already.
-    std::optional<TableIndexFacts> table_indexes = {};  // None: it is not known, or all fit.
+    std::optional<DiskFacts> disk = {};  // Unset if the disk usage is unknown, or the disk is full already.
+    // Set only if the node's SSTable indexes do not fit into memory.
+    std::optional<TableIndexFacts> table_indexes = {};
   };
   struct Range {
     RangeId id;
@@ -38,7 +39,7 @@ struct AdviceFacts {
     WorkloadHistory::Verdict verdict = {};
     size_t ranges = 0, ranges_min = 0;
     uint64_t bytes = 0, largest_bytes = 0;  // The size of all ranges of the keyspace, and of the largest one.
-    // The commands a second of the busiest range that has been too busy for long and could be split. 0: there is none.
+    // The commands per second of the busiest range that has long been overloaded and could be split, or 0.
     uint64_t hot_load = 0;
   };
   // A keyspace that is above its size limit, and has no key that its policy may evict.
@@ -54,7 +55,7 @@ struct AdviceFacts {
   std::vector<std::string> unanswered;  // Peer addresses that new nodes have named lately, at which nobody answers.
   std::string own_address_doubt;        // A member's complaint about this node's peer address, or empty.
   std::string own_address;
-  bool own_address_untold = false;  // This node has a new address, and reaches nobody to tell.
+  bool own_address_untold = false;  // This node has a new address, but reaches no member to announce it to.
   // The remembered members that do not answer a restarted node, while it finds no majority and so cannot read the
   // system range.
   std::map<NodeId, std::string> silent_peers;
@@ -71,7 +72,7 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts);
 
 struct Advice {
   std::vector<HealthMessage> warnings;
-  std::vector<HealthMessage> notes;  // Notes are worth knowing, but name nothing that has to be mended now.
+  std::vector<HealthMessage> notes;  // Information that needs no action now.
 };
 
 Advice advise(const AdviceFacts& facts);

@@ -7,10 +7,12 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kJudgedPeriods = 3 * kOriginPeriods;  // A light load needs so long to show enough commands.
+// A light load needs this many periods to yield a large enough sample.
+constexpr size_t kJudgedPeriods = 3 * kOriginPeriods;
 constexpr size_t kForgottenPeriods = 30 * kOriginPeriods;
 constexpr double kShareToWin = 0.6, kShareToStay = 0.5, kShareAtAnyTime = 0.75, kShareOfChange = 0.1;
-// A share is clear if it lies so many standard deviations beyond its limit. So no source wins with under 24 commands.
+// A share of the commands is significant if it exceeds its threshold by this many standard deviations. As a result, no
+// source can win with fewer than 24 commands.
 constexpr double kDeviations = 4, kDeviationsOfHalves = 3;
 constexpr double kGrowthOfChange = 4, kCommandsOfChange = 16;
 
@@ -31,7 +33,8 @@ double margin_of_share(double share, double commands) {
   return kDeviations * std::sqrt(share * (1 - share) / commands);
 }
 
-// Whether some source has shares in the two that lie further apart than `least` and so many standard deviations.
+// Whether some source's share of the commands differs between `a` and `b` by more than `least` plus `deviations`
+// standard deviations.
 template <class Counts>
 bool shares_differ(const Counts& a, const Counts& b, double least, double deviations) {
   if (a.empty() || b.empty()) return false;
@@ -85,15 +88,15 @@ void LastingMajority<Source>::add(Counts period) {
   ++age_;
   for (const auto& [source, count] : periods_.front()) usual_[source] += count;
   judge();
-  // The load has changed while it was judged. Its sum would be a poor measure for later changes.
+  // The load changed while it was being sampled, so the sample is a poor baseline. Sampling starts again.
   if (age_ == kJudgedPeriods && halves_differ(periods_)) {
     usual_.clear();
     age_ = 0;
   }
 }
 
-// A load has changed if a source has clearly another share, or if many more commands allow a better judgement. A source
-// that has nearly all commands and has not won shows a change that was missed.
+// Whether the recent load differs from the baseline: a source's share has changed significantly, or there are many more
+// commands. It is also true if a source that is not the winner sends nearly all commands.
 template <class Source>
 bool LastingMajority<Source>::has_changed() const {
   const double before = sum_of_counts(usual_);
@@ -140,8 +143,8 @@ void ClientOrigins::add(const Period& period) {
     by_node[share.node] += share.commands;
     by_zone[share.zone] += share.commands;
   }
-  // Cluster clients go where the leader is, so they draw it nowhere. They count for the sum all the same. Otherwise one
-  // plain client beside them, such as the reader of a feed, would draw the leader away from all of them.
+  // Redis Cluster clients connect to the leader wherever it is, so they count for no node. They do count for the total.
+  // Otherwise a single ordinary client, such as the reader of a feed, would decide where the leader goes.
   if (period.by_map != 0) {
     by_node[NodeId{}] += period.by_map;
     by_zone[""] += period.by_map;

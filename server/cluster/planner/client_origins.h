@@ -11,12 +11,12 @@
 
 namespace cairn::server {
 
-// cluster.follow_clients_time has so many periods.
+// The number of sampling periods into which cluster.follow_clients_time is divided.
 inline constexpr size_t kOriginPeriods = 4;
 
-// Judges the counts of one period after another, by source. A source wins with clearly over 60 % of the commands, and
-// loses with clearly under half of them. A share near such a limit would pass it by chance some day. So the winner
-// changes only in the first periods of a load, and then again only when the load has clearly changed.
+// Finds the source (a node or a zone) that sends most commands, with hysteresis. A source becomes the winner with
+// significantly over 60 % of the commands, and stops being it with significantly under 50 %. A share near a threshold
+// would eventually cross it by chance, so the winner can change only in the first periods after the load has changed.
 template <class Source>
 class LastingMajority {
  public:
@@ -32,9 +32,9 @@ class LastingMajority {
 
   Source winner_;
   std::vector<Counts> periods_;  // The newest one is first.
-  size_t age_ = 0;               // So many periods have passed since the load began or changed.
-  size_t quiet_ = 0;             // So many periods in a row had no command.
-  Counts usual_;                 // The sum of the periods in which the present load was judged.
+  size_t age_ = 0;               // The number of periods since the load began or changed.
+  size_t quiet_ = 0;             // The number of consecutive periods without a command.
+  Counts usual_;                 // The baseline: the sum of the periods from which the winner was chosen.
 };
 
 class ClientOrigins {

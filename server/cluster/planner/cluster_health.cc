@@ -14,7 +14,7 @@
 
 namespace cairn::server {
 namespace {
-// How many copies of a range it takes, at the level that clients get unasked.
+// How many replicas a range needs for a read, a write and an election, at the default consistency level.
 struct Needed {
   size_t to_answer, to_write, to_elect;
 };
@@ -32,10 +32,11 @@ Needed needed_of(const Replication& chosen, size_t copies) {
 using ViewedNode = HealthView::Node;
 using Copy = HealthReport::Copy;
 
-constexpr Duration kHeardElsewhere = 2 * kSecond;  // then a leader that hears a node is believed
+// A leader's report that it reaches a node is trusted if it came this long after this node lost contact.
+constexpr Duration kHeardElsewhere = 2 * kSecond;
 constexpr size_t kNamesMax = 3;
 
-// Whether a node that is not reachable has a process all the same.
+// Whether the process of an unreachable node is known to be running and not stalled.
 bool runs(const ViewedNode& node) { return node.contact != PeerReport::Contact::kSilent && !node.stands_still; }
 
 struct Claim {
@@ -66,7 +67,7 @@ class Summary {
   }
 
  private:
-  // Its newest report holds.
+  // Whether the node's latest health report is still valid.
   bool reports(const ViewedNode& node) const {
     return node.report != nullptr && view_.now <= std::max(node.reported_at, node.unchanged_at) + kReportGood;
   }
@@ -87,7 +88,7 @@ class Summary {
     }
   }
 
-  // A node that hears one which this node does not hear. Null: there is none.
+  // Returns a node that can reach node `id` although this node cannot, or null.
   const ViewedNode* witness_of(NodeId id) const {
     const ViewedNode* silent = find(id);
     if (silent == nullptr || reachable(id) || silent->stands_still) return nullptr;
@@ -113,14 +114,16 @@ class Summary {
     if (has_one_leader && claim.leader != nullptr && is_halted(range.id, *claim.leader)) return false;
     if (claim.leader != nullptr || view_.now < view_.settled_at) return true;
     if (range.leader.value != 0 && reachable(range.leader)) return true;
-    // It may lead behind a cut link. Those who hear it know, and they pass commands on.
+    // The leader may be behind a broken link. The nodes that still reach it relay commands to it.
     if (std::ranges::any_of(range.members, [&](NodeId member) { return witness_of(member) != nullptr; })) return true;
     if (range.leader.value != 0) return false;
     const ViewedNode* hint = find(range.hint);
-    return hint != nullptr && reachable(hint->id) && !reports(*hint);  // of a build that sends no reports
+    // The likely leader runs a build that sends no health reports.
+    return hint != nullptr && reachable(hint->id) && !reports(*hint);
   }
 
-  // kLost: it votes, but takes no writes. kWeak: it takes them, and is not to be relied on.
+  // The usefulness of a replica. kAway is unreachable, kLost votes but stores no writes, kWeak stores them but is
+  // unreliable, and kWhole is healthy.
   enum class Fitness : uint8_t { kAway, kLost, kWeak, kWhole };
   static Fitness fitness(CopyState state) {
     switch (state) {
@@ -137,7 +140,7 @@ class Summary {
     const ViewedNode* node = find(copy.node);
     if (node == nullptr) return Fitness::kAway;
     if (!reachable(copy.node)) {
-      // Its leader may hear it though this node does not.
+      // This node cannot reach the replica, but the range's leader may.
       const ViewedNode* leader = claim.leader;
       if (leader == nullptr || leader == node || leader->id == view_.self || !leader->reachable) return Fitness::kAway;
       if (leader->reported_at < node->changed_at + kHeardElsewhere) return Fitness::kAway;
@@ -154,8 +157,8 @@ class Summary {
     return fit;
   }
 
-  // A leader steps down soon after it has lost its majority. If it has not, a recovery has given the silent copies up,
-  // perhaps on that node only, and the range decides by the others.
+  // Whether the leader has stayed in office long after replicas became unreachable. A leader without a majority steps
+  // down quickly, so a recovery must have declared those replicas lost, perhaps only on the leader's node.
   bool outlives_silence(const std::vector<Copy>& copies, const Claim& claim) const {
     if (claim.leader == nullptr || !reachable(claim.leader->id)) return false;
     return std::ranges::all_of(copies, [&](const Copy& copy) {
@@ -255,7 +258,8 @@ class Summary {
     return fmt::format("{} of {} ranges {}", count, out_.ranges, count == 1 ? "has" : "have");
   }
 
-  // The way out of an outage. A decommission is none: it needs the majority that is missing.
+  // Returns the hint on how to recover from a lost majority. Decommissioning would not work, because it needs that
+  // majority.
   std::string recovery_hint() const {
     std::vector<uint64_t> lost;
     for (const ViewedNode& node : view_.nodes) {
@@ -303,7 +307,8 @@ class Summary {
       hint += " " + recovery_hint();
     }
     if (hint.empty() && !halted_.empty()) hint = "`replica_halted` names the nodes whose logs say why.";
-    if (view_.nodes.empty()) hint = "Start a majority of the nodes.";  // it has not read its rows
+    // This node has not loaded the cluster's metadata.
+    if (view_.nodes.empty()) hint = "Start a majority of the nodes.";
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
       const bool only_system = system_leaderless_ && out_.leaderless == 1 && out_.ranges > 1;
@@ -387,7 +392,7 @@ class Summary {
                       lagging.front()->id.value));
   }
 
-  // A disk is slow only beside others that are not: otherwise it is the load.
+  // A disk is reported as slow only if other nodes' disks are fast. If all are slow, the cause is the load.
   void tell_slow_nodes() {
     const auto heard = nodes_that([&](const ViewedNode& node) { return reports(node) && reachable(node.id); });
     const auto fine = static_cast<size_t>(
@@ -412,7 +417,8 @@ class Summary {
   void tell_lags() {
     std::map<NodeId, HealthReport::Lag> worst;
     for (const ViewedNode& node : view_.nodes) {
-      if (!reports(node) || node.ailment != Ailment::kNone) continue;  // To an ill leader all followers seem slow.
+      // All followers seem slow to a leader whose own network is faulty.
+      if (!reports(node) || node.ailment != Ailment::kNone) continue;
       for (const HealthReport::Lag& lag : node.report->lags) {
         if (view_.ill_links.contains(NetworkDiagnosis::link(node.id, lag.node))) continue;
         HealthReport::Lag& known = worst[lag.node];
@@ -430,7 +436,8 @@ class Summary {
     }
   }
 
-  // Only where something is amiss: a cluster that is small by choice has no message about that.
+  // Warns which further node failure would stop ranges. It does so only if a replica or a link has failed already, so
+  // that a cluster that is small by choice gets no warning.
   void tell_next_failure() {
     if ((out_.short_of_copies == 0 && !has_cuts_) || out_.decisive.empty()) return;
     const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
@@ -440,7 +447,7 @@ class Summary {
          "Do not stop it until the other problems are fixed.");
   }
 
-  // Against the clock in the middle, so that one wrong clock is told as one by every node.
+  // Compares each clock with the median, so that all nodes blame the same wrong clock.
   void tell_clocks() {
     std::vector<std::pair<int64_t, const ViewedNode*>> clocks;
     for (const ViewedNode& node : view_.nodes) {
@@ -489,14 +496,15 @@ class Summary {
   const HealthView& view_;
   const bool has_cuts_ = std::ranges::count(view_.ill_links | std::views::values, Ailment::kBroken) > 0 ||
                          std::ranges::count(view_.nodes, Ailment::kBroken, &ViewedNode::ailment) > 0;
-  std::vector<Claim> claims_;  // of view_.ranges, in their order
-  size_t most_wanted_ = 0;     // of one of the following
+  std::vector<Claim> claims_;  // What the leader has reported for each of view_.ranges, in the same order.
+  size_t most_wanted_ = 0;     // The highest replication factor among the ranges in `never_made_`.
   size_t never_made_ = 0;      // ranges with fewer copies than wanted
-  size_t stranded_ = 0;        // ranges of which too few copies answer for a change of their nodes
+  size_t stranded_ = 0;        // The number of ranges with too few reachable replicas for a membership change.
   bool system_leaderless_ = false;
-  bool lacks_quorum_ = false;        // A convergent range, which never has a leader, is among the leaderless ones.
+  // Some range that counts as leaderless is eventually consistent, and really lacks a quorum.
+  bool lacks_quorum_ = false;
   std::map<NodeId, size_t> halted_;  // the number of halted copies on each node that has any
-  size_t most_copies_ = 0;           // that a range of the users has and keeps
+  size_t most_copies_ = 0;           // The highest number of replicas that a range with user data has and keeps.
   HealthSummary out_;
 };
 

@@ -30,11 +30,11 @@ struct HealthView {
     Instant reported_at = 0;
     std::optional<int64_t> clock_ms;  // How far the node's clock is ahead of the local one.
     bool stands_still = false;        // The node counts as unreachable because its disk or its loop is stuck.
-    std::string peer_address;         // The address at which this node calls it.
+    std::string peer_address;         // The address that this node dials to reach the node.
     bool leaves = false;
     // The node was declared lost in a recovery, or another node has replaced it. It must not come back.
     bool given_up = false;
-    // An idle node of a large cluster repeats its report rarely. Until this time its silence has meant "no change".
+    // Idle nodes of a large cluster report rarely. The last report is known to have been accurate until this time.
     Instant unchanged_at = 0;
     PeerReport::Contact contact = PeerReport::Contact::kSilent;  // It says why a peer is not reachable.
     Ailment ailment = Ailment::kNone;
@@ -70,7 +70,7 @@ struct HealthMessage {
   std::string name;
   bool error = false;  // The problem keeps some commands from being served.
   std::string text, hint;
-  // The nodes that the message blames: the ill node, or the two ends of an ill link. Empty: it tells only an effect.
+  // The faulty node, or both ends of the faulty link. Empty if the message describes only a symptom.
   std::vector<NodeId> nodes = {};
 };
 
@@ -84,7 +84,7 @@ struct HealthSummary {
   std::map<NodeId, size_t> decisive;      // For each node, the number of ranges in `at_risk` that depend on it.
   std::vector<HealthMessage> messages;    // The errors come first.
   std::vector<HealthMessage> notes;       // These do not count for the status.
-  std::vector<HealthReport::Feed> feeds;  // It lacks the feeds that are well and idle.
+  std::vector<HealthReport::Feed> feeds;  // The change feeds that lag or have an error.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }

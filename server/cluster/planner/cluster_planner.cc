@@ -12,14 +12,15 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kSystemVotersMax = 5;
-constexpr uint64_t kPromotionLag = 128;       // entries a learner may be behind when it becomes a voter
-constexpr Duration kOwnerBack = 3 * kSecond;  // reachable without a break for so long: advertised again
+constexpr uint64_t kPromotionLag = 128;  // entries a learner may be behind when it becomes a voter
+// A node is advertised in the slot map again after it has been reachable for this long.
+constexpr Duration kOwnerBack = 3 * kSecond;
 
-constexpr size_t kSystemVotersKept = 3;  // a voter stays one unless so many others are left
+constexpr size_t kSystemVotersKept = 3;  // A voter of the system range is demoted only if this many others remain.
 constexpr Duration kTransferPause = 2 * kSecond;
 constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
 
-// It shall not vote in the system range.
+// Whether the node should not be a voter of the system range, because it is unknown, leaving or dead.
 bool unfit(const PlannerFacts& facts, NodeId node) {
   const auto record = facts.directory->nodes().find(node);
   if (record == facts.directory->nodes().end()) return true;
@@ -36,7 +37,7 @@ void shift(consensus::Member member, std::vector<consensus::Member>& from, std::
   to.insert(std::ranges::upper_bound(to, member), member);
 }
 
-// The other fit voters that share the zone and the machine of `node`, once the voter `going` has gone.
+// Counts the other eligible voters that share the zone or the machine of `node`, ignoring the voter `going`.
 sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId going = {}) {
   const auto& nodes = facts.directory->nodes();
   sharding::Crowding found;
@@ -48,7 +49,8 @@ sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId
   return found;
 }
 
-// Of the learners that have caught up and that `may_vote`, the one that would be least crowded in place of `going`.
+// Chooses the learner to promote in place of `going`. Among those that have caught up and satisfy `may_vote`, it is the
+// one that shares its zone and machine with the fewest voters.
 template <class Predicate>
 std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predicate may_vote, NodeId going = {}) {
   std::optional<consensus::Member> best;
@@ -60,8 +62,8 @@ std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predica
   return best;
 }
 
-// A voter changes places with a learner that would be less crowded, the most crowded voter first. This happens only
-// while all voters are well.
+// Swaps a voter with a learner if that spreads the voters over more zones or machines. This happens only while all
+// voters are caught up.
 std::optional<consensus::ChangeConfig> spreading_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
@@ -126,13 +128,13 @@ std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
     }
     if (facts.directory->cluster()->given_up.contains(id) && configuration.is_voter(id))
       shift(member, change.voters, change.learners);
-    // As long as it is heard it may not have learnt that it is gone.
+    // A removed node stays a learner while it is reachable, so that it learns of its removal from the log.
     if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
   }
   return change.voters != configuration.voters ? change : voters_change(facts);
 }
 
-// The rows of a range before level 4 do not name its preferred leader: the placement of their creation does.
+// Below format level 4, range descriptors have no preferred leader. This recomputes it from the initial placement.
 std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
   std::set<NodeId> members;
   for (const auto& [id, range] : directory.ranges()) {
@@ -149,7 +151,7 @@ std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
 
 bool rows_name_preferred(const Directory& directory) { return directory.ranges().begin()->second.preferred.value != 0; }
 
-// What the slot map of each keyspace is made of.
+// Returns the ranges of each keyspace as they will be after `change`. The slot maps are built from them.
 std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const DirectoryChange& change,
                                                                      const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
@@ -179,7 +181,7 @@ bool lends_slots(const Directory& directory, KeyspaceId keyspace) {
   return is_default(keyspace) && !directory.whole() && directory.level() >= kLentSlotsLevel;
 }
 
-// Once, in one entry that carries each range's full initial configuration.
+// Creates the ranges of a new cluster once enough nodes have joined. One log entry holds all their configurations.
 PlannedStep first_ranges(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   const ClusterRecord& cluster = *directory.cluster();
@@ -211,14 +213,15 @@ PlannedStep first_ranges(const PlannerFacts& facts) {
   return step;
 }
 
-// Nodes by how many of those that this node hears, itself among them, hear them.
+// Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
+// is set to their number.
 std::map<NodeId, size_t> hearers(const PlannerFacts& facts, size_t& alive) {
   std::map<NodeId, size_t> heard_by;
   alive = 1;
   for (const auto& [id, node] : facts.nodes) {
     if (!node.reachable) continue;
     ++alive;
-    ++heard_by[id];  // by this node
+    ++heard_by[id];  // This node is an observer too.
     for (const NodeId other : node.hears) {
       if (other != id) ++heard_by[other];
     }
@@ -258,7 +261,7 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   return other_leader(facts).value_or(PlannedStep{});
 }
 
-// A node that is drained or leaves gives up the system range too.
+// Transfers the leadership of the system range if this node is drained or being decommissioned.
 std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
@@ -276,7 +279,8 @@ std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
   return consensus::Transfer{best->member.node};
 }
 
-// Until the delay is over, an operator can go back to the older build.
+// Raises the cluster's format level once all nodes have supported a higher one for the upgrade delay. Until then an
+// operator can still downgrade.
 std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
   if (facts.directory->level() >= kBuildLevel) return std::nullopt;
   uint32_t level = kBuildLevel;
@@ -303,7 +307,7 @@ std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& f
   std::map<NodeId, sharding::NodeFacts> states;
   for (const auto& [id, record] : directory.nodes()) {
     const PlannedNode& node = facts.node(id);
-    // Heard by most of those that this node hears, itself counted with those it hears.
+    // A node counts as reachable if a majority of the observers reach it, including the node itself.
     const bool reached = id == facts.self || (node.reachable && !node.leaving && 2 * (heard_by[id] + 1) > alive);
     const bool serves = reached && node.has_room && !node.on_probation && record.membership == Membership::kUp;
     const auto [since, fresh] = serving_.try_emplace(id, std::pair(serves, facts.now));

@@ -20,7 +20,8 @@ std::string keyspace_name(const Directory& directory, KeyspaceId id) {
 
 bool loses_keys(const SizeLimit& limit) { return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction; }
 
-// Names the keyspace whose stream lies in `keyspace` and passes the test. Empty: there is none.
+// Returns the name of a keyspace whose change feed writes to a stream in `keyspace` and passes `test`, or an empty
+// string.
 std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
                              const std::function<bool(KeyspaceId source, std::string_view stream)>& test = {}) {
   for (const auto& [source, bytes] : directory.feeds()) {
@@ -33,14 +34,15 @@ std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
 
 uint64_t history_of(const ClusterRecord& cluster) { return hash64(cluster.uuid, cluster.given_up.size()); }
 
-// The clock keeps versions rising even if a recovery has taken the system range back.
+// Versions are based on the wall clock, so they keep rising even if a recovery has rolled the system range back.
 uint64_t next_feed_version(const PlannerFacts& facts) {
   uint64_t version = facts.wall_ms;
   for (const auto& [id, bytes] : facts.directory->feeds()) version = std::max(version, Feed::decode(bytes).version);
   return version + 1;
 }
 
-// The stream lies where a client without SELECT finds it. None: a rule for its prefix is not active yet.
+// Returns the keyspace in which a client without SELECT finds the stream's key, or nothing while a matching prefix rule
+// is not active yet.
 std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::string_view stream) {
   KeyspaceId found;
   size_t longest = 0;
@@ -56,8 +58,8 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
   return found;
 }
 
-// Returns Feed::ended for the time after `before`, which ends now. The streams of earlier feeds may not have been told
-// yet, so a few of them stay in the list.
+// Returns the list Feed::ended with the feed `before` appended. A few earlier feeds stay in the list, because their end
+// may not have been written to their streams yet.
 std::string with_ended(const Feed& before, uint32_t level) {
   if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
   std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);

@@ -1,5 +1,5 @@
-// Decides the requests that begin, change or end the feed of a keyspace, and what feeds forbid (docs/using/feeds.md).
-// Pure.
+// Validates the requests that start, change or stop the change feed of a keyspace, and finds the keyspace changes that
+// conflict with a feed (docs/using/feeds.md). It does no I/O.
 #pragma once
 
 #include <string>
@@ -17,12 +17,12 @@ std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed);  // Checks onl
 
 inline constexpr size_t kFeedNameBytesMax = 256;  // The limit holds for the key of the stream, and for the prefix.
 
-Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts);  // As grant().
+// Like grant() in grants.h, for Request::Kind::kSetFeed.
+Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts);
 // Begins each feed anew whose keyspace or stream may have lost writes in a recovery, or is a restored copy.
 void renew_feeds(const PlannerFacts& facts, DirectoryChange& change);
 
-// Whether every range of the keyspace has carried out the order that brings the feed with this id. With 0, they all
-// have none.
+// Whether every range of the keyspace has switched to the feed with this id. The id 0 means no feed.
 bool is_everywhere(const Directory& directory, KeyspaceId keyspace, uint64_t feed);
 
 // These return why a feed forbids the change of the keyspace, or nothing.

@@ -29,7 +29,7 @@ bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
 }
 
-// Empty: it can take a replica now.
+// Returns why the node cannot receive a replica now, or an empty string if it can.
 std::string why_no_destination(const NodeRecord& node, const PlannerFacts& facts) {
   if (node.membership != Membership::kUp)
     return fmt::format("node {} is {}", node.id.value, to_string(node.membership));
@@ -77,7 +77,8 @@ class Grant {
     return found->second;
   }
 
-  // `whole`: all its copies must be well.
+  // Returns the range's descriptor if a new change may be ordered for it. With `whole`, all its replicas must be
+  // healthy.
   Result<sharding::RangeDescriptor> free_range(RangeId id, bool whole) const {
     if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
     const sharding::RangeDescriptor* row = directory_.find_range(id);
@@ -174,9 +175,9 @@ class Grant {
                     name, copies, nodes.size());
   }
 
-  // By a move to the present members, as the RangeDirector takes orders back. That is safe however far the range has
-  // come: the row names the old replicas until the system range has recorded the end, and its log alone decides a
-  // merge.
+  // Cancels a range's pending change by ordering a move to its current members, as RangeDirector does. That is safe at
+  // any stage: the descriptor lists the old replicas until the system range records the end, and only the system range
+  // decides a merge.
   Result<void> take_back() {
     const sharding::RangeDescriptor* row = directory_.find_range(request_.range);
     if (row == nullptr || row->serial != request_.serial || !directory_.with_orders().contains(row->id))
@@ -198,7 +199,8 @@ class Grant {
     return {};
   }
 
-  // Not where the planner would order the same again, or the way back may wait for a silent node.
+  // Refuses a cancellation if the planner would order the same change again, or if undoing it may wait for an
+  // unreachable node.
   Result<void> may_stay(const sharding::RangeDescriptor& row) const {
     if (row.order.members == row.members)
       return refusal("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
@@ -277,7 +279,7 @@ class Grant {
     size_t staying = 0, held = 0;
     uint64_t bytes = 0;
     std::set<std::string> zones, machines;
-    size_t machines_left = 0;  // A node that names no machine is one of its own.
+    size_t machines_left = 0;  // A node without a machine name counts as a separate machine.
     for (const auto& [id, other] : directory_.nodes()) {
       if (id == node.id || other.leaves() || facts_.is_dead(id)) continue;
       ++staying;
@@ -286,7 +288,8 @@ class Grant {
     }
     for (const auto& [id, row] : directory_.ranges()) {
       const bool holds = row.replica_on(node.id).value != 0;
-      // A node without a copy may be the only place for that of another node that leaves.
+      // Even a node without a replica of this range matters: it may be the only destination for the replica of another
+      // leaving node.
       const bool moves =
           holds || std::ranges::any_of(row.members, [&](const auto& member) {
             const auto record = directory_.nodes().find(member.first);
@@ -310,7 +313,7 @@ class Grant {
             "permanently, `cairnd recover` continues without them",
             id.value);
       }
-      if (!facts_.reaches(node.id)) continue;  // Its zone and its machine protect no copy any more.
+      if (!facts_.reaches(node.id)) continue;  // An unreachable node adds no failure domain.
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
             "node {} is the last one of zone {}, and only {} zones would be left for {} replicas; add a node first",
@@ -348,7 +351,7 @@ std::string reply_of(const Result<DirectoryChange>& granted) {
                              : std::string(granted.error().code == ErrorCode::kNotFound ? kNoSuchThing : kCannotBe) +
                                    granted.error().message;
   std::ranges::replace_if(
-      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // of a zone
+      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // A zone name may contain line breaks.
   return text + "\r\n";
 }
 

@@ -1,4 +1,5 @@
-// Whether an operator's request can be granted, and what it changes. Pure: a dry run on any node asks the same.
+// Validates an operator's request, and computes the change of metadata that it causes. It does no I/O, so any node can
+// use it for a dry run.
 #pragma once
 
 #include <string>

@@ -93,7 +93,7 @@ class IndexGrant {
     return index.of_labels() ? "the index of labels" : "index " + sharding::quoted(index.name);
   }
 
-  // The index of labels has the empty name, and no client may change it.
+  // The built-in index of time series labels has an empty name. It is never found here, so clients cannot change it.
   IndexRecord::Index* find(std::string_view name_or_alias) {
     const IndexRecord::Index* found = name_or_alias.empty() ? nullptr : record_.find_by_name_or_alias(name_or_alias);
     return found == nullptr ? nullptr : &record_.indexes[static_cast<size_t>(found - record_.indexes.data())];
@@ -119,7 +119,8 @@ class IndexGrant {
     return changed(event);
   }
 
-  // The ranges have kept the predecessor in step all the time. The IndexBuildMonitor finds out how far it is built.
+  // Restores the definition from before FT.ALTER, which the ranges have kept maintaining. IndexBuildMonitor finds out
+  // how much of it is built.
   DirectoryChange undo_change(IndexRecord::Index& index) {
     index.definition = *std::exchange(index.predecessor, std::nullopt);
     index.percent = 0;

@@ -20,7 +20,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kNameBytesMax = 64;
 constexpr uint32_t kKeyspaceNumberMax = 65535;
-constexpr size_t kFenceOrdersMax = 64;  // under way
+// The limit of concurrent orders that update the prefix rules, indexes or feed of a range.
+constexpr size_t kFenceOrdersMax = 64;
 constexpr std::string_view kCursorsName = "cursors";
 
 template <class... Args>
@@ -91,7 +92,8 @@ class NewPlaces {
  private:
   struct Share {
     std::string zone, machine;
-    bool silent = false, spared = false;  // it gets a copy only if there are too few others
+    // With either flag, the node gets a replica only if there are too few other nodes.
+    bool silent = false, spared = false;
     size_t own = 0, all = 0, own_led = 0, all_led = 0;
   };
   std::map<NodeId, Share> nodes_;
@@ -99,7 +101,7 @@ class NewPlaces {
 
 class KeyspaceGrant {
  public:
-  // `restore` is the number of the fence of the restore that asks, or 0.
+  // If a restore makes the request, `restore` is the number of its RestoreFence. Otherwise it is 0.
   KeyspaceGrant(const PlannerFacts& facts, KeyspaceRecord wanted, uint64_t restore = 0)
       : facts_(facts),
         directory_(*facts.directory),
@@ -119,7 +121,7 @@ class KeyspaceGrant {
     if (compound && directory_.level() < kCompoundShardingLevel)
       return objection("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
-    // Only a number that somebody has named is a floor.
+    // The initial number of ranges limits merges only if the user has chosen it.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
         directory_.level() >= kRangesMinLevel)
       wanted_.ranges_min = 1;
@@ -172,7 +174,7 @@ class KeyspaceGrant {
     return !fence_refusal(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
   }
 
-  // Requires: the change has the row of the cluster.
+  // Requires: the pending change already contains the ClusterRecord.
   Result<void> drop(KeyspaceId id) {
     if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
     if (is_closed(id))
@@ -209,7 +211,8 @@ class KeyspaceGrant {
     for (const auto& [id, record] : directory_.keyspaces()) {
       if (record.number != wanted_.number) continue;
       if (restore_ == 0) return objection("keyspace {} has the number {}", record.name, record.number);
-      // One change deletes the stand-in and creates its successor. Otherwise a client would make another in between.
+      // The automatically created keyspace with this number is replaced in one atomic change. Otherwise a client could
+      // create it again in between.
       CAIRN_TRY_VOID(drop(id));
       edits_.change.events.push_back(fmt::format("keyspace {} gives way to {}", record.name, wanted_.name));
     }
@@ -217,7 +220,7 @@ class KeyspaceGrant {
     return {};
   }
 
-  // What may change during the life of a keyspace.
+  // Validates and applies the settings that can be changed after a keyspace is created.
   Result<void> choose(KeyspaceId id, KeyspaceRecord& record) const {
     CAIRN_TRY_VOID(check_rebalancing(record.sharding, wanted_.rebalancing));
     record.strategy = wanted_.strategy;
@@ -258,7 +261,8 @@ class KeyspaceGrant {
     return {};
   }
 
-  // A new prefix may refine the active rules of other keyspaces, and overlaps with nothing else.
+  // Returns the keyspace that has owned the keys with `prefix` so far. The prefix may extend an active rule of another
+  // keyspace; any other overlap is an error.
   Result<KeyspaceId> giver_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
     CAIRN_TRY_VOID(check_prefix(prefix));
     if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
@@ -399,7 +403,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   record.limit = {};  // A cache in database 0 must not make another database lose keys.
   record.name = fmt::format("db{}", number);
   for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);
-  // `default` may have these three from the row of the cluster.
+  // For `default`, these three settings may be stored in the ClusterRecord.
   record.ranges = std::min(directory.cluster()->ranges, kNewRangesMax);
   if (record.ranges_min == 0) record.ranges_min = directory.cluster()->ranges_min;
   record.rebalancing = directory.rebalancing();

@@ -1,6 +1,6 @@
-// Decides whether a node whose loop is full gives away the leaderships that its clients have drawn to it. To forward a
-// cheap command takes a loop longer than to run it. So the node tries, and takes the ranges back if they then serve
-// less. Either outcome stands until the load has halved or doubled. Pure.
+// Decides whether a node with a saturated event loop gives up the leaderships that it got because their clients connect
+// to it. That may not help, since forwarding a cheap command costs more than running it. So the node tries, and takes
+// the ranges back if their throughput falls. The decision holds until the load halves or doubles.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@ namespace cairn::server {
 
 class LoopRelief {
  public:
-  // One cluster.follow_clients_time, as the node has seen it.
+  // The node's measurements over one period of cluster.follow_clients_time.
   struct Round {
     double busy_share = 0;  // The loop was not idle for this share of the time.
     uint64_t load = 0;      // The commands a second of the ranges whose clients are at this node or in its zone.
@@ -25,7 +25,7 @@ class LoopRelief {
 
   State state_ = State::kWatches;
   uint64_t load_ = 0;    // The load with which the present state began.
-  uint64_t rounds_ = 0;  // So many rounds in a row have spoken for leaving the present state.
+  uint64_t rounds_ = 0;  // The number of consecutive periods that suggest leaving the current state.
   uint64_t sum_ = 0;     // The sum of the loads of these rounds.
 };
 

@@ -29,7 +29,7 @@ std::string_view cause_of(Contact contact) {
   }
 }
 
-// What this node has seen itself of a link or node that is cut off.
+// Returns the locally observed cause of lost contact with `node`. If that is this node, any peer's cause is used.
 std::string_view cause_seen(const HealthView& view, const HealthView::Node& node) {
   if (node.id != view.self) return cause_of(node.contact);
   const auto has_cause = [](const HealthView::Node& peer) { return !cause_of(peer.contact).empty(); };
@@ -62,7 +62,7 @@ void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages
 }
 
 void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
-  // The others give up a node whose disk hangs, and `disk_slow` says so.
+  // Peers treat a node with a hung disk as unreachable. The message `disk_slow` covers that case.
   const bool hangs = node.report != nullptr && node.report->disk == DiskPace::kHung;
   if (node.ailment == Ailment::kSlow) {
     messages.push_back(
@@ -113,7 +113,8 @@ bool is_well(const HealthView::Node* node) {
   return node != nullptr && node->reachable && node->ailment == Ailment::kNone;
 }
 
-// A node that is ill, has just started, or reaches few others has the findings of only some nodes.
+// Whether this node knows the link reports of most nodes. It does not if its own network is faulty, it has just
+// started, or it reaches few peers.
 bool has_overview(const HealthView& view) {
   const auto members = std::ranges::count(view.nodes, false, &HealthView::Node::given_up);
   const auto well = std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_well(&node); });

@@ -1,4 +1,4 @@
-// Words what is wrong between the nodes, and with the results of their clients, for the operator.
+// Builds the status messages about network faults between nodes, and about failing client commands.
 #pragma once
 
 #include <vector>
@@ -16,7 +16,7 @@ std::vector<HealthMessage> network_messages(const HealthView& view);
 bool explains_silence(const HealthView& view, const HealthView::Node& node);
 // Says which nodes are on probation although no message blames them any more.
 std::vector<HealthMessage> probation_notes(const HealthView& view);
-// The messages about failing commands and stalled commits. They tell effects, and blame nobody. Pure.
+// Returns the messages about failing commands and stalled commits. They describe symptoms, and name no faulty node.
 std::vector<HealthMessage> outcome_messages(const HealthView& view);
 
 }  // namespace cairn::server

@@ -1,4 +1,4 @@
-// What the leader of the system range decides by, and what it decides.
+// The input (PlannerFacts) and output (DirectoryChange) of the planner, which runs on the leader of the system range.
 #pragma once
 
 #include <functional>
@@ -25,13 +25,13 @@ struct PlannedNode {
   std::vector<NodeId> hears = {};  // The nodes that this one reaches.
   uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
   Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
-  std::optional<std::string> zone = {};              // The zone that the node has reported.
-  std::string machine = {};                          // The machine that the node has reported together with its zone.
-  bool on_probation = false;                         // See NetworkDiagnosis.
-  bool heard = false;                                // The node runs, even if it is not reachable.
+  std::optional<std::string> zone = {};  // The zone that the node has reported.
+  std::string machine = {};              // The machine that the node has reported together with its zone.
+  bool on_probation = false;             // The node should lead no range, after recent faults. See NetworkDiagnosis.
+  bool heard = false;                    // The node runs, even if it is not reachable.
   uint64_t room_bytes = UINT64_MAX, disk_bytes = 0;  // See sharding::NodeCondition.
   bool has_slow_disk = false;
-  bool loop_is_full = false;  // See LoopRelief.
+  bool loop_is_full = false;  // The node's event loop is saturated, and it wants fewer leaderships. See LoopRelief.
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }

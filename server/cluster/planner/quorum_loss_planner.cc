@@ -18,7 +18,8 @@ using Held = std::map<NodeId, std::vector<SurvivingReplica>>;
 using HeldAs = SurvivingReplica::State;
 
 constexpr Duration kElectionsAwaited = 30 * kSecond;
-// Lost entries may have given out so many ids of ranges and of replicas, and so many serials.
+// Lost log entries may have allocated range ids, replica ids and serial numbers. A recovery skips this many of each to
+// avoid reusing one.
 constexpr uint64_t kIdsSkipped = 1000;
 
 std::vector<NodeId> without(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
@@ -30,14 +31,16 @@ bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lo
   return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
 }
 
-// It was admitted, but the system range has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
+// Whether the node has joined but has no replica yet, not even of the system range. Such a node cannot learn of a
+// recovery.
 bool is_newcomer(NodeId node, const PlannerFacts& facts) {
   return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
          std::ranges::none_of(facts.directory->ranges(),
                               [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
-// Its replicas cannot be brought in line by the orders that the row has, or will get.
+// Whether the surviving replicas' view of a range (`shape`) differs from its stored descriptor in a way that no
+// ordinary order could reconcile.
 bool contradicts(const RangeDescriptor& shape, const RangeDescriptor* row) {
   if (row == nullptr || row->generation != shape.generation || row->serial < shape.serial) return true;
   return std::ranges::any_of(shape.members,
@@ -110,7 +113,7 @@ class Rebuild {
     fill(std::move(gap), cluster);
   }
 
-  // The row becomes what the leader of the range knows.
+  // Overwrites the stored descriptor with the view of the range's leader.
   void follow(RangeDescriptor shape) {
     for (const RangeDescriptor* known : {directory_.find_range(shape.id), &std::as_const(shape)}) {
       if (known == nullptr) continue;
@@ -140,7 +143,7 @@ class Rebuild {
     edits_.put(std::move(gap));
   }
 
-  // Nobody would end the merge of a range whose neighbour has another row now.
+  // Cancels the merges that the recovery has left without a partner. Their ranges would otherwise stay frozen.
   void thaw_orphans() {
     for (const auto& [id, row] : backed_) {
       if (row.order.merges() && !edits_.change.ranges.contains(id))
@@ -163,8 +166,8 @@ class Rebuild {
   const Directory& directory_;
   const Held& held_;
   RangeChangeOrders edits_;
-  std::map<RangeId, RangeDescriptor> backed_;  // rows of which a copy has survived
-  std::vector<const RangeDescriptor*> newer_;  // what leaders know that their rows contradict
+  std::map<RangeId, RangeDescriptor> backed_;  // The descriptors of the ranges that have a surviving replica.
+  std::vector<const RangeDescriptor*> newer_;  // The leaders' views that contradict the stored descriptors.
 };
 }  // namespace
 

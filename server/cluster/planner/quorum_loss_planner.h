@@ -1,8 +1,8 @@
 // How a cluster goes on after most copies of some ranges are lost for good (docs/operating/troubleshooting.md). Pure.
 //
-// The operator tells every surviving node which nodes are given up. A group that has no majority without them decides
-// by its surviving voters. Each survivor then tells the leader of the system range what it holds, for rows and replicas
-// may have lagged behind each other. The leader makes the rows fit.
+// The operator tells every surviving node which nodes are lost. A consensus group that has no majority without them
+// continues with its surviving voters. Each survivor then reports its replicas to the leader of the system range, which
+// corrects the range descriptors, since either may be out of date.
 #pragma once
 
 #include <map>

@@ -23,7 +23,7 @@ sharding::Decision RangeChangeOrders::decide(std::string what, const std::string
   return {facts_.wall_ms, by_operator_, change.events.back()};
 }
 
-// A merge makes a higher id than those of the rows that it removes.
+// A merged range gets a higher id than the two that it replaces, so their ids are not reused.
 RangeId RangeChangeOrders::new_id() {
   const Directory& directory = *facts_.directory;
   last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
@@ -62,7 +62,7 @@ void RangeChangeOrders::fence(const RangeDescriptor& row, const std::vector<std:
   const std::string_view what = row.fenced != prefixes  ? "the prefix rules"
                                 : row.feed != next.feed ? "its feed"
                                                         : "its indexes";
-  // What an operator has made of the range must stay protected from the planner.
+  // Keep the mark of a recent operator decision, so that the planner does not undo that decision.
   const bool pinned =
       row.decision.by_operator && facts_.wall_ms < row.decision.time_ms + facts_.settings->settle_time / kMillisecond;
   next.decision = {facts_.wall_ms, pinned, fmt::format("the ranges of {} follow {}", row.keyspace, what)};

@@ -22,14 +22,16 @@ using NodeRole = sharding::NodeCondition::Role;
 
 constexpr uint32_t kSplitsAtOnce = 4;
 constexpr Duration kFrozenAtMost = kSecond, kPreparesAtMost = 10 * kSecond;
-// In this time the nodes learn of a merge, and the flushes of clients that they have begun before reach both ranges.
+// The minimum length of a merge's prepare phase. It lets all nodes learn of the merge, and lets a FLUSHDB that began
+// earlier reach both ranges.
 constexpr Duration kPreparesAtLeast = 100 * kMillisecond;
 constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
-constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
+constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // How long a move waits for an unreachable destination.
 constexpr Duration kUnfitAfter = kSecond, kFitAfter = 5 * kSecond;
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
 constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
-constexpr size_t kRangesAPause = 500;  // both are as much longer as there are more ranges
+// Both planning intervals grow in proportion to the number of ranges divided by this.
+constexpr size_t kRangesAPause = 500;
 
 std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) {
   std::vector<sharding::NodeCondition> nodes;
@@ -38,7 +40,7 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
     NodeRole role = record.membership == Membership::kDrained ? NodeRole::kDrained : NodeRole::kUp;
     if (record.leaves()) role = NodeRole::kLeaving;
     if (facts.is_dead(id) || record.membership == Membership::kLost) role = NodeRole::kDead;
-    // It gets nothing before its zone and machine are known.
+    // A node gets no replicas until its zone and machine are recorded.
     const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.is_located_by(record);
     nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room,
                      record.machine, node.room_bytes, node.disk_bytes});
@@ -47,7 +49,8 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
   return nodes;
 }
 
-// A site that is silent as a whole may be cut off and take writes: its replicas stay.
+// Keeps the nodes of a wholly unreachable site from counting as dead. The site may only be partitioned and still accept
+// writes, so its replicas must not be replaced.
 std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCondition> nodes,
                                                    const PlannerFacts& facts) {
   for (sharding::NodeCondition& node : nodes) {
@@ -59,7 +62,8 @@ std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCon
   return nodes;
 }
 
-// The planner knows slots. A range of an ordered keyspace stands for two, or for one if it cannot split.
+// The placement planner works with hash slots. So a range of an ordered keyspace is given two artificial slots, or one
+// if it cannot split.
 void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
   range.first_slot = static_cast<uint32_t>(2 * place);
   range.last_slot = range.first_slot + (splits ? 1 : 0);
@@ -68,10 +72,10 @@ void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits)
 
 void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
   const Directory& directory = *facts.directory;
-  std::set<RangeId> awaited;  // by a neighbour that comes to merge
+  std::set<RangeId> awaited;  // The ranges to whose nodes a neighbour is moving in order to merge.
   for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
   const auto spans = directory.range_map().spans(keyspace);
-  // An import or a restore is no lasting client.
+  // Leaders do not follow the temporary load of an import or a restore.
   const bool follows_clients = facts.settings->follow_clients && directory.import_of(keyspace) == 0;
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
@@ -106,7 +110,8 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
   }
 }
 
-// Keyspaces of one range that have as many copies are planned as one, so that they spread.
+// Groups the ranges for planning. Single-range keyspaces with the same replication factor form one group, so that they
+// are spread over the nodes.
 std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(const PlannerFacts& facts) {
   std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
   std::map<uint32_t, KeyspaceId> first_whole;
@@ -148,8 +153,8 @@ std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, Keys
   return traffic;
 }
 
-// The system range keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all
-// nodes.
+// Stores in the system range which keyspaces get multi-slot commands. Their ranges split at a larger size, and that
+// must survive a restart of all nodes.
 void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
   std::set<KeyspaceId> crossing;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
@@ -209,7 +214,8 @@ void RangeDirector::carried_out(const Request& report) {
   if (progress.serial == report.serial) progress.done[report.node] = report.position;
 }
 
-// Each replica has its own log, and tells when it has fetched what the old ones have.
+// Whether a move is complete. With consensus one report is enough. In an eventually consistent range each replica has
+// its own log, and reports separately that it has fetched the data.
 bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& row) {
   const auto& done = progress_of(row.id, row.serial).done;
   if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();

@@ -32,8 +32,7 @@ class RangeDirector {
     Instant until = 0;
     Duration length = 0;
   };
-  // Whether a node counts as able to lead. That follows PlannerFacts::can_lead() with a delay, so that a short fault
-  // gives no orders.
+  // A debounced PlannerFacts::can_lead(), so that a short fault does not make the planner move leaders.
   struct Fitness {
     bool may_lead = true;
     Instant confirmed_at = 0;  // The facts have last agreed with `may_lead` at this time.
@@ -51,7 +50,7 @@ class RangeDirector {
   std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.
   std::map<NodeId, Fitness> fitness_;
   Instant judged_at_ = 0;
-  Instant gathering_since_ = kNever;  // Since then a move has ended, and waits for others.
+  Instant gathering_since_ = kNever;  // Since when a finished move has waited to be recorded together with others.
   Instant planned_at_ = 0;
   // The versions of the range metadata and of the reported range statistics when the last plan was made.
   uint64_t planned_rows_ = 0, planned_facts_ = 0;

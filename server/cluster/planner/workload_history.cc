@@ -6,14 +6,16 @@
 
 namespace cairn::server {
 namespace {
-// Crossing commands are judged over the last five seconds. One costs about seven ordinary ones, and a split at most
-// doubles the capacity. The gap between the two shares keeps a split and a merge from following each other.
+// Crossing commands, which use several slots, are counted over the last five seconds. Across ranges one costs about
+// seven ordinary commands, while a split at most doubles the capacity. The gap between the two thresholds below
+// prevents alternating splits and merges.
 constexpr size_t kCrossingSeconds = 5;
-constexpr uint64_t kCostlyPercent = 5;   // From this share on a split for load does not pay.
-constexpr uint64_t kMostlyPercent = 20;  // Above this share a second speaks for a merge.
+constexpr uint64_t kCostlyPercent = 5;   // With this share of crossing commands, splitting a hot range gains nothing.
+constexpr uint64_t kMostlyPercent = 20;  // A second with a larger share of crossing commands counts towards a merge.
 constexpr uint64_t kMostlyPerSecondMin = 5;
 constexpr ptrdiff_t kMostlySecondsMin = 3;
-constexpr Duration kMergeTakesAtMost = 15 * kSecond;  // A later merge has another reason than crossing commands.
+// A merge that comes later than this is not attributed to crossing commands.
+constexpr Duration kMergeTakesAtMost = 15 * kSecond;
 
 // Writes are steady if nearly each of the last thirty seconds had so many that they can share log entries.
 constexpr size_t kHistorySeconds = 30;
@@ -48,8 +50,8 @@ void WorkloadHistory::add(History& history, const Second& second, Instant now) {
     history.split_undone_at = now;
     history.undone_load = std::ranges::max(history.seconds, {}, &Counts::load).load;
   }
-  // A split can multiply the commands that cross, as it does those of workers that wait at several queues. Under the
-  // same load the next split would be undone too.
+  // A split can multiply the multi-range commands, for example when workers block on several queues. While the load
+  // stays similar, remember that the last split was undone, because the next one would be too.
   if (history.split_undone_at && crossing > kCrossingSeconds && load <= 2 * kCrossingSeconds * history.undone_load)
     history.split_undone_at = now;
 }

@@ -50,7 +50,8 @@ class WorkloadHistory {
     size_t ranges = 0;
     bool has_split = false;
     std::optional<Instant> mostly_crossed_at = {};
-    // Ranges have merged for crossing commands after a split, and at this time the load was last like the one then.
+    // Set after a split was undone because of multi-slot commands: the last time at which the load still resembled the
+    // load of that time.
     std::optional<Instant> split_undone_at = {};
     uint64_t undone_load = 0;  // The most commands in one of the seconds before that merge.
   };

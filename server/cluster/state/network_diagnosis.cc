@@ -14,7 +14,8 @@ constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes ha
 constexpr Duration kSlowHolds = 3 * kSecond;
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
 constexpr Duration kProbationMax = 640 * kSecond;
-constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
+// A fault this soon after the end of a probation doubles the next one.
+constexpr Duration kRelapseWithin = 60 * kSecond;
 constexpr Duration kShortLife = 5 * kSecond;
 constexpr uint32_t kShortLivesOfCrashLoop = 2;
 constexpr Duration kBriefingMax = 500 * kMillisecond;  // A member that runs has dialled a new process by then.
@@ -22,7 +23,7 @@ constexpr Duration kNewcomerFor = kBrokenConfirmedAfter + kBriefingMax;
 
 using LinkViews = std::map<NodeId, LinkView>;
 
-// The ends that are heard here decide, and the worse opinion counts.
+// Combines the available reports of the link's two ends. If they disagree, the worse one counts.
 Ailment ailment_of_link(const LinkViews& views, NodeId a, NodeId b) {
   bool told = false, broken = false;
   for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
@@ -46,7 +47,7 @@ std::set<NodeId> living_nodes(const LinkViews& views) {
   return living;
 }
 
-// This is the usual case, and it takes no look at single links.
+// A fast check for the common case in which all links are healthy.
 bool all_reach_all(const LinkViews& views) {
   const auto reaches_all = [&](const auto& entry) {
     return entry.second.slow.empty() && entry.second.reaches.size() + 1 == views.size() &&
@@ -63,8 +64,9 @@ struct Found {
   std::map<NetworkDiagnosis::Link, Ailment> links;
 };
 
-// Only a link with a load looks slow, so those of a narrow node do so one after the other. A link that is `known` as
-// slow therefore still counts against its ends, and a slow link is blamed on an end for which `is_to_blame` holds.
+// Finds the nodes and links that look faulty now. Only a loaded link looks slow, so the links of a node with little
+// bandwidth look slow one at a time. A link that is `known` as slow therefore still counts against its ends, and a slow
+// link is attributed to an end for which `is_to_blame` holds.
 Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
               const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
   if (all_reach_all(views)) return {views.size(), {}, {}};
@@ -122,13 +124,13 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   follow_older_probations(views);
   Found found =
       examine(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
-  // A slow node that reaches no majority has no news that it is well.
+  // A slow node stays slow while it reaches no majority, because there is no evidence of its recovery.
   for (const auto& [node, view] : views) {
     const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
     if (!reaches_most && of(node) == Ailment::kSlow) found.nodes.try_emplace(node, Ailment::kSlow);
   }
   nodes_.update(now, found.nodes);
-  // The links of an ill node go bad one after the other, and recover so too.
+  // Ignore the links of a faulty node, which fail and recover at different times.
   const auto has_ill_end = [&](const auto& link) {
     return of(link.first.first) != Ailment::kNone || of(link.first.second) != Ailment::kNone;
   };
@@ -136,8 +138,8 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   std::erase_if(links_.seen, has_ill_end);
   acquit_healthy_ends();
   for (const Link& link : relieved_links(now, views)) found.links.try_emplace(link, Ailment::kSlow);
-  // A narrow link looks well as soon as other ways have its load. So it counts as slow while both its ends are on the
-  // probation that it has caused, and commands keep away from it.
+  // A link with little bandwidth looks healthy as soon as relays carry its load. So it stays slow, and commands avoid
+  // it, while both its ends are on the probation that it has caused.
   const auto is_spared = [&](const auto& link) {
     return links_.of(link.first) == Ailment::kSlow && !found.links.contains(link.first) &&
            link.second.last >= link.second.first + kLinkMovesLeadersAfter && on_probation(link.first.first) &&
@@ -218,8 +220,9 @@ void NetworkDiagnosis::follow_older_probations(const std::map<NodeId, LinkView>&
   }
 }
 
-// A node on probation for slowness is to blame for its slow links. This life has not seen the cause of an older
-// probation, but an ill link would have put its other end on probation too, unless that end has restarted since.
+// A node on probation for slowness is to blame for its slow links. If the probation began before this process started,
+// its cause is unknown. But a faulty link would have put its other end on probation too, unless that end has restarted
+// since.
 bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const {
   if (older_probations_.contains(end) && end != self_ && other != self_) {
     const auto view = views.find(other);
@@ -229,8 +232,8 @@ bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<Node
   return probation != probations_.end() && probation->second.was_slow && on_probation(end);
 }
 
-// A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
-// node has no ill link.
+// Returns the slow nodes and the ends of faulty links. With a leader at one end, the replica at the other would never
+// catch up. The ends are included only if some other node is left to lead.
 std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
   std::set<NodeId> unfit;
   for (const Link& link : links_.confirmed | std::views::keys) {
@@ -270,7 +273,7 @@ void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkV
   for (const auto& [node, view] : views) {
     Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
     if (life.incarnation != view.life) {
-      // Lives that have ended before this node heard of them count as short.
+      // Incarnations that ended before this node saw them count as short-lived.
       const bool has_gap = life.incarnation.value != 0 && view.life > life.incarnation;
       const uint64_t unheard = has_gap ? view.life.value - life.incarnation.value - 1 : 0;
       life = {view.life, now + kShortLife, (now < life.short_until ? life.short_ones + 1 : 0) + unheard};

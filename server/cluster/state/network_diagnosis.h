@@ -1,7 +1,7 @@
-// Decides who is ill when links are. A bad link has two ends, and neither of them can tell which one is to blame. So
-// every node looks at the links of all nodes: a node is ill if it lacks good links to most others, while most nodes
-// have them. If all links are bad, it is the load or the distance, and nobody is blamed.
-// The diagnosis is advice for leaders, routes and status. No guarantee depends on it.
+// Decides which node or link is at fault when links are slow or broken. Neither end of a bad link can tell that alone,
+// so every node examines the links of all nodes. A node is faulty if it lacks good links to most others, while most
+// nodes have them. If all links are bad, the cause is load or distance, and no node is blamed. The diagnosis guides
+// leader placement, routing and status; no guarantee depends on it.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ enum class Ailment : uint8_t {
 struct LinkView {
   Incarnation life;
   std::vector<NodeId> reaches, slow;  // Both lists are ascending.
-  bool on_probation = false;          // The node says so of itself.
+  bool on_probation = false;          // The node reports that it should lead no range.
 };
 
 class NetworkDiagnosis {
@@ -37,25 +37,25 @@ class NetworkDiagnosis {
   void update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
   Ailment of(NodeId node) const { return nodes_.of(node); }
-  // Only a link between two nodes that are well has an ailment of its own.
+  // A link counts as faulty only if neither of its ends does.
   Ailment of(NodeId a, NodeId b) const { return links_.of(link(a, b)); }
   const std::map<NodeId, Ailment>& ill_nodes() const { return nodes_.confirmed; }
   const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
   // The part of ill_links() that status warns of. Commands avoid a slow link until the probation of its ends is over,
   // but once the link looks healthy, a warning would send the operator after a fault that may be gone.
   std::map<Link, Ailment> links_with_symptoms(Instant now) const;
-  // Whether the node should lead no range: it is slow or at the end of an ill link, or it was so lately. Each relapse
-  // doubles that time, because a weak link often looks well as soon as it carries less. A node that keeps restarting is
-  // on probation too, until one of its lives has lasted, and so is one that keeps disappearing.
+  // Whether the node should lead no range, because it is or recently was slow, or at the end of a faulty link. Each
+  // relapse doubles the probation, because a weak link often looks healthy as soon as it carries less. Nodes that keep
+  // restarting or disappearing are on probation too.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
   bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
   bool keeps_disappearing(NodeId node) const;
-  // Also true while no update() has judged this new life of the node.
+  // Like keeps_restarting(), but also true if update() has not seen this incarnation of the node yet.
   bool may_keep_restarting(NodeId node, Incarnation life) const;
 
-  // A node that has just started knows nothing of the faults that are older than its life, and its first views are
-  // those of the few peers that it happens to hear first. It is *briefed* once every member has told it of its links,
-  // or has had the time to. The owner calls this after each update(), from the time at which it knows the members.
+  // A node that has just started knows nothing of earlier faults, and has link reports from only a few peers. It is
+  // *briefed* once every member has reported its links, or has had the time to. Call this after each update(), as soon
+  // as the members are known.
   void follow_briefing(Instant now, NodeId self, bool all_have_told);
   bool briefed() const { return briefed_at_.has_value(); }
   // Whether a node that was briefed just now has signs that this other node, or this link between two others, is ill.
@@ -66,12 +66,12 @@ class NetworkDiagnosis {
   bool doubts(NodeId a, NodeId b) const {
     return is_newcomer_ && a != self_ && b != self_ && links_.seen.contains(link(a, b));
   }
-  // Whether of() can be taken at its word for this other node.
+  // Whether this node has run long enough for of() to be reliable for that peer.
   bool has_judged(NodeId node) const { return briefed() && !doubts(node); }
 
  private:
-  // Nodes notice a change one after the other. So a finding counts only when it has lasted, and a slow one for a while
-  // after its end.
+  // Debounces the faults of nodes or of links, since nodes notice a change at different times. A fault is confirmed
+  // only after it has lasted a while, and slowness stays confirmed for a while after it ends.
   template <class Subject>
   struct Lasting {
     struct Seen {
@@ -95,12 +95,13 @@ class NetworkDiagnosis {
   };
   struct Life {
     Incarnation incarnation;
-    Instant short_until = 0;  // The life is short if it ends before this time. 0: its beginning was not seen.
-    uint64_t short_ones = 0;  // So many lives in a row before this one were short.
+    // A restart before this time counts towards a crash loop. 0 if the start was not observed.
+    Instant short_until = 0;
+    uint64_t short_ones = 0;  // The number of consecutive short-lived incarnations before this one.
     bool reached = false;     // This node reaches it, or half of the others do.
-    uint64_t absences = 0;    // So often it has disappeared, without a healthy minute in between.
+    uint64_t absences = 0;    // How often the node has disappeared without a healthy minute in between.
     Instant absent_at = 0;    // When it was last not reached.
-    Duration probation = 0;   // It follows each absence.
+    Duration probation = 0;   // The length of the probation after each absence.
   };
 
   void follow_older_probations(const std::map<NodeId, LinkView>& views);
@@ -120,8 +121,8 @@ class NetworkDiagnosis {
   std::set<NodeId> on_probation_, restarting_;
   NodeId self_;
   std::optional<Instant> briefing_since_, briefed_at_;
-  bool is_newcomer_ = false;  // The findings of the briefing may still lack their confirmation.
-  // These nodes were on probation when this life began, by their own word, and still are. They do not say why.
+  bool is_newcomer_ = false;  // This node was briefed too recently to have confirmed the faults that it sees.
+  // The peers that have reported being on probation ever since this process started. The cause is unknown here.
   std::set<NodeId> older_probations_;
 };
 

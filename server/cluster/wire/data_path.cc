@@ -12,8 +12,8 @@ constexpr Duration kProbeLateAfter = 400 * kMillisecond;
 // four packets in that time is busy rather than ill.
 constexpr uint64_t kBusyWindowBytes = 6000;
 constexpr Duration kBusyRoundTripMin = 3 * kMillisecond;
-constexpr uint64_t kSocketBufferBytes = 800'000;  // So much may count as sent, and still wait ahead of a probe.
-constexpr uint64_t kProvingBytes = 64U << 10U;    // So much data does not arrive in small packets alone.
+constexpr uint64_t kSocketBufferBytes = 800'000;  // This many bytes may still be in socket buffers ahead of a probe.
+constexpr uint64_t kProvingBytes = 64U << 10U;  // Receiving this many bytes proves that full-sized packets get through.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
 constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
@@ -31,7 +31,8 @@ std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
   std::vector<ProbeFrame> probes;
   if (now >= probe_at_) probes.push_back(next_probe(situation));
   for (SideChannel& side : sides_) {
-    // The answers come on the data channel, so its troubles say nothing about the others.
+    // All probes are answered on the data channel. While that is slow or stalled, a missing answer is no evidence
+    // against a side channel.
     if (situation.excused || stalled_ || situation.misses_our_data || delay(now) > kProbeLateAfter)
       side.unanswered_since = 0;
     if (now < side.probe_at || situation.excused || !(side.failed || situation.probes_side_channels)) continue;
@@ -77,7 +78,7 @@ ProbeFrame DataPath::next_probe(const Situation& situation) {
   const bool doubted = wants_padding_ || situation.misses_our_data;
   const bool watched = doubted || !awaited_.empty() || (late_at_ != 0 && now < late_at_ + kWatchedAfterLateness);
   const Duration interval = watched ? kInterval : situation.interval;
-  // On a narrow link the padding itself must not fill the queue.
+  // Padded probes are rate-limited, so that they do not congest a link with little bandwidth.
   const bool padded = (doubted || now >= padded_at_ + situation.padded_interval) &&
                       (awaited_.empty() || now >= padded_at_ + kDataSilenceMax);
   if (padded) padded_at_ = now;

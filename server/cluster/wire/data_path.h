@@ -20,14 +20,14 @@ class DataPath {
  public:
   struct Situation {
     Instant now = 0;
-    Traffic traffic;               // Of Channel::kData.
+    Traffic traffic;               // The bytes sent and received on Channel::kData.
     uint64_t side_bytes = 0;       // The traffic of Channel::kBulk and Channel::kLarge, which share the bandwidth.
     Duration distance = 0;         // The shortest round trip of a heartbeat.
     Duration interval = 0;         // The time between two probes while all is well.
     Duration padded_interval = 0;  // The time between two padded probes while all is well.
     // Nothing can be expected of the peer now: a range loop lags, heartbeats do not pass, or its build has no probes.
     bool excused = false;
-    bool misses_our_data = false;       // The peer says so in its findings.
+    bool misses_our_data = false;       // The peer reports that it gets this node's heartbeats, but not its data.
     bool probes_side_channels = false;  // Probes open these connections even if nothing else needs them.
   };
 
@@ -36,7 +36,7 @@ class DataPath {
 
   // Judges the path, and returns the probes to send now.
   std::vector<ProbeFrame> tick(const Situation& situation);
-  void pause(const Situation& situation);  // In place of tick(), while the peer takes no probes.
+  void pause(const Situation& situation);  // Call this instead of tick() while the peer is not being probed.
   ProbeAnswerFrame on_probe(Instant now, const ProbeFrame& probe);
   void on_answer(Instant now, const ProbeAnswerFrame& answer);
   // A connection of the channel, in either direction, was lost or could not be made.
@@ -50,12 +50,13 @@ class DataPath {
   bool blocked(Channel channel) const { return sides_[side_index(channel)].blocked; }
   // Whether no connection of that channel has failed since the last answer to a probe on it.
   bool works(Channel channel) const { return !sides_[side_index(channel)].failed; }
-  Instant answered_up_to() const { return answered_up_to_; }  // The peer has read all data that was sent before.
+  // The peer has read all data that this node sent before the returned time.
+  Instant answered_up_to() const { return answered_up_to_; }
 
  private:
   struct Awaited {
     Instant sent_at = 0;
-    uint64_t bytes = 0;  // The traffic in both directions until then.
+    uint64_t bytes = 0;  // The total traffic in both directions when the probe was sent.
   };
   struct SideChannel {
     Channel channel = Channel::kBulk;
@@ -72,7 +73,7 @@ class DataPath {
 
   // These members describe the direction from the peer to this node.
   Instant flowed_at_ = 0;  // When data has last arrived on a proven connection, or none could be expected.
-  Duration peer_interval_ = 2 * kInterval;  // As the peer's last probe has named it.
+  Duration peer_interval_ = 2 * kInterval;  // The probe interval that the peer has announced last.
   uint64_t received_ = 0, received_at_loss_ = 0;
   // The connection has carried large packets. Behind an MTU black hole each new one carries a few small frames first.
   bool proven_ = false;

@@ -1,4 +1,4 @@
-// What a node says of the disk under its log (timed_log_writer.h).
+// How fast the disk that holds a node's log is, as measured by TimedLogWriter and reported to peers.
 #pragma once
 
 #include <cstdint>

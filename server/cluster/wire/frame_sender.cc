@@ -55,7 +55,7 @@ void FrameSender::hand_over(NodeId to, Channel channel, std::string frame) {
   unflushed_ = true;
 }
 
-// A frame that has stayed alone leaves without its bundle.
+// Sends the peer's open bundles. A bundle with a single frame is sent as that frame.
 void FrameSender::close_bundles(NodeId to) {
   constexpr size_t kHeadBytes = 1 + sizeof(uint16_t);
   for (;;) {

@@ -1,5 +1,5 @@
-// The way of the range loop's frames into its Transport. It counts them, knows whether any wait for a flush, and lets
-// the forwarded commands of a turn, or their replies, share one frame for each peer.
+// Passes the range loop's frames to the Transport. It counts them, tracks whether a flush is needed, and batches the
+// forwarded commands, or replies, of one event loop iteration into one frame for each peer.
 #pragma once
 
 #include <functional>

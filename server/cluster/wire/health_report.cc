@@ -8,16 +8,17 @@
 namespace cairn::server {
 namespace {
 
-constexpr uint64_t kRangesMax = 1u << 17;  // of one report
+constexpr uint64_t kRangesMax = 1u << 17;  // The limit of range ids in one report.
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
-constexpr char kFeedsFollow = '\xff';  // The facts, which may stand in the same place, begin with a small length.
+// Marks the list of feeds. NodeFacts, which may come at the same position, never begin with this byte.
+constexpr char kFeedsFollow = '\xff';
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
-// Runs of equal distances: the ranges of a healthy cluster lie on its nodes in turn.
+// Run-length encodes the differences between ascending ids. Ranges are placed round-robin, so the differences repeat.
 void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
-  std::vector<std::pair<uint64_t, uint64_t>> runs;  // distance, how often
+  std::vector<std::pair<uint64_t, uint64_t>> runs;  // Each run is a difference and its count.
   uint64_t last = 0;
   for (const RangeId range : ranges) {
     const uint64_t distance = range.value - last;

@@ -61,7 +61,7 @@ struct HealthReport {
     std::string keyspace;
     uint64_t lag_ms = 0, bytes = 0;  // The age of the oldest change that waits, and the size of the largest queue.
     bool lags = false, has_dropped = false;
-    std::string trouble = {};  // An error that a step has got.
+    std::string trouble = {};  // The error of a failed attempt to publish changes, or empty.
 
     void join(std::vector<Feed>& all) const;  // Adds these figures to those of the keyspace in `all`.
     friend bool operator==(const Feed&, const Feed&) = default;
@@ -76,7 +76,7 @@ struct HealthReport {
   std::vector<Group> led;
   std::vector<Lag> lags;
   std::vector<Unwell> unwell;
-  std::vector<Feed> feeds = {};    // It has no feeds that are well and idle, and none below kFeedsLevel.
+  std::vector<Feed> feeds = {};    // The change feeds that lag or have an error. Always empty below kFeedsLevel.
   std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
 
   // Requires: all lists of ranges are ascending.

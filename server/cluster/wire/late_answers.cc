@@ -8,13 +8,14 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kClearlyWorse = 2;  // The factor between two delays.
+constexpr uint64_t kClearlyWorse = 2;  // A delay is significantly worse than another if it exceeds it by this factor.
 constexpr Duration kDelaySlot = 250 * kMillisecond;
 constexpr uint64_t kSlotsJudged = 16, kSlotsRemembered = 80;
 constexpr size_t kSlotsToBegin = 6, kSlotsToStay = 3, kSlotsToRecur = 3;
-// The wait of a probe grows with the queue, so its length says nothing about the link.
+// The fixed delay that is recorded for an overdue probe. Its real wait depends on the length of the send queue.
 constexpr Duration kOverdueProbeDelay = kSecond;
-// A single pause is reported while its slots are judged, and the nodes do not all notice it at the same time.
+// For this long a single pause can appear as a delay that most nodes share: it stays in their windows, and they notice
+// it at different times.
 constexpr Duration kSinglePauseShared = kSlotsJudged * kDelaySlot + kSecond;
 constexpr Duration kUsualDelayHoldsMax = 600 * kSecond;
 }  // namespace
@@ -59,7 +60,7 @@ void UsualDelay::update(Instant now, const std::vector<Duration>& reported, size
   lasting_ = now < holds_until_ ? std::min(lasting_, worst) : 0;
   usual_ = std::max(shared, lasting_);
   const bool is_shared = shared > LateAnswers::kHarmless && kClearlyWorse * shared >= lasting_;
-  // A delay that is clearly worse than the lasting one begins a new period, because it may be a single pause too.
+  // A significantly longer delay restarts the observation, because it may be only a single pause.
   if (!is_shared || (shared_for_ != 0 && shared > kClearlyWorse * lasting_)) {
     shared_since_ = 0;
     shared_before_ += std::exchange(shared_for_, 0);

@@ -19,7 +19,7 @@ class LateAnswers {
  public:
   static constexpr Duration kHarmless = 100 * kMillisecond;  // Such a delay is never worth a change of leaders.
 
-  void note(Instant now, Duration delay);  // An answer has just come.
+  void note(Instant now, Duration delay);  // Records the delay of an answer that has just arrived.
   void note_overdue_probe(Instant now);
 
   // Forgets old slots, and compares the last four seconds with the cluster's UsualDelay.
@@ -50,12 +50,13 @@ class UsualDelay {
   // `reported` has the Findings::delay of those among the cluster's `nodes` that have one.
   void update(Instant now, const std::vector<Duration>& reported, size_t nodes);
   Duration get() const { return usual_; }
-  // Like get(), but without what a single pause can explain. Only this delay is held, or clears a link that is slow.
+  // Like get(), but ignores a delay that a single pause can explain. Only this value is remembered after the delay
+  // ends, and only it can make a slow link count as normal again.
   Duration lasting() const { return lasting_; }
 
  private:
   Duration usual_ = 0, lasting_ = 0;
-  Instant shared_since_ = 0;    // 0: most nodes do not share the trouble now.
+  Instant shared_since_ = 0;    // Since when most nodes have reported a delay; 0 if they do not now.
   Duration shared_for_ = 0;     // The length of that period, or 0 while a single pause can explain it.
   Duration shared_before_ = 0;  // The sum of the earlier periods of the present trouble.
   Instant holds_until_ = 0;

@@ -52,7 +52,7 @@ struct DiskFacts {
   // The numbers are sent, and must not change.
   enum class Part : uint8_t { kTables, kLog, kHeldFiles, kOtherPrograms };
   uint64_t room_bytes = 0;
-  uint64_t scale_bytes = 0;  // Shares of the disk refer to this: its size, or less where the node has little data.
+  uint64_t scale_bytes = 0;  // The base for percentages of the disk: its size, or less if the node has little data.
   Part largest = Part::kTables;
   uint64_t largest_bytes = 0;
   friend bool operator==(const DiskFacts&, const DiskFacts&) = default;
@@ -76,10 +76,12 @@ struct NodeFacts {
   uint32_t level = kBuildLevel;  // The highest format version (cluster level) that the node's build can read.
   std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
   UsersFacts users = {};
-  std::optional<LoadFacts> load = {};                 // None: the node runs an earlier version.
-  std::optional<DiskFacts> disk = {};                 // Likewise. It is sent only together with `load`.
-  std::optional<TableIndexFacts> table_indexes = {};  // None: all fit. It is sent only together with `disk`.
-  bool compactions_lag = false;                       // See CompactionGauge. It is sent only together with `disk`.
+  std::optional<LoadFacts> load = {};  // None: the node runs an earlier version.
+  // Unset if the node runs an earlier version. It is sent only together with `load`.
+  std::optional<DiskFacts> disk = {};
+  // Set only if the SSTable indexes exceed their memory. It is sent only together with `disk`.
+  std::optional<TableIndexFacts> table_indexes = {};
+  bool compactions_lag = false;  // See CompactionGauge. It is sent only together with `disk`.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 

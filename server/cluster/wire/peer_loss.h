@@ -1,4 +1,4 @@
-// The news that frames to or from a peer may not arrive.
+// The event that frames to or from a peer may have been lost.
 #pragma once
 
 #include <cstdint>

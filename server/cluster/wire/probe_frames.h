@@ -1,5 +1,5 @@
-// The frames with which nodes examine the ways between them (docs/internals/formats/peer.md). Builds that do not know
-// them drop them, and are judged by their heartbeats alone.
+// The frames with which nodes probe the connections between them (docs/internals/formats/peer.md). Older builds drop
+// these frames, and are monitored by their heartbeats alone.
 #pragma once
 
 #include <cstddef>
@@ -13,23 +13,24 @@
 
 namespace cairn::server {
 
-// The results of a node, whatever their cause.
+// The symptoms of failure that a node observes in its own work, whatever their cause.
 struct Outcomes {
   bool commands_fail = false;  // Commands of the node's clients have failed lately, through no fault of theirs.
   bool commits_stall = false;  // A range that the node leads has entries that it does not get committed.
   friend bool operator==(const Outcomes&, const Outcomes&) = default;
 };
 
-// What a node has found out about itself. It tells all its peers the same.
+// A node's diagnosis of itself and of its links, which it sends to all peers.
 struct Findings {
   bool loop_lags = false;     // The node's range loop is busy, so its probes and answers are late.
   bool on_probation = false;  // The node wants to lead no range: see NetworkDiagnosis.
   Outcomes outcomes = {};
-  std::vector<NodeId> slow = {};       // The peers whose answers keep coming late, in ascending order.
-  std::vector<NodeId> bypassed = {};   // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
-  std::vector<NodeId> stalled = {};    // The peers whose heartbeats arrive while their data does not, ascending.
-  std::vector<NodeId> unreached = {};  // The peers that the node hears and does not reach, ascending.
-  // What the node has come to expect on most of its links, or from its own pauses: see UsualDelay.
+  std::vector<NodeId> slow = {};      // The peers whose answers keep coming late, in ascending order.
+  std::vector<NodeId> bypassed = {};  // The peers to which Channel::kLarge or Channel::kBulk is blocked, ascending.
+  std::vector<NodeId> stalled = {};   // The peers whose heartbeats arrive while their data does not, ascending.
+  // The peers whose heartbeats arrive but that count as unreachable, in ascending order.
+  std::vector<NodeId> unreached = {};
+  // The extra latency that the node sees on most of its links, or that its own pauses cause. See UsualDelay.
   Duration delay = 0;
 
   // The findings travel with the heartbeats, because the data channel may be what is ill.
@@ -39,7 +40,7 @@ struct Findings {
   friend bool operator==(const Findings&, const Findings&) = default;
 };
 
-// FrameKind::kProbe takes the way of commands and log entries, from range loop to range loop.
+// A probe uses the same connections and event loops as commands and log entries, so it meets the same faults.
 struct ProbeFrame {
   // A padded probe is larger than any packet, also with jumbo frames.
   static constexpr size_t kPaddingBytes = 9200;

@@ -7,7 +7,8 @@
 
 namespace cairn::server {
 namespace {
-// The system range is never reported, so its id can end the middle keys and announce the mixes, tallies and machine.
+// A separator in the frame: it ends the list of split keys, and the command mixes, transaction counts and machine name
+// follow. It is the id of the system range, which is never reported.
 constexpr RangeId kMixesFollow{0};
 
 bool has_clients(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }

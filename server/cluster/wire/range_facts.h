@@ -25,8 +25,8 @@ struct CommandMix {
 
 // Where most commands of a range come from. Leaders report this only from the cluster level kLoadOriginsLevel on.
 struct ClientPlace {
-  NodeId node = {};       // 0: no node has most of them.
-  std::string zone = {};  // Empty: no zone has most of them.
+  NodeId node = {};       // The node that receives most of the commands, or 0 if none does.
+  std::string zone = {};  // The zone that receives most of the commands, or empty if none does.
   friend bool operator==(const ClientPlace&, const ClientPlace&) = default;
 };
 

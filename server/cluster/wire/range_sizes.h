@@ -13,7 +13,7 @@ namespace cairn::server {
 
 struct RangeSize {
   uint64_t generation = 0;
-  uint64_t bytes = 0;  // The weight of the range's rows.
+  uint64_t bytes = 0;  // The size of the range's rows, as it counts against the keyspace's limit.
   uint64_t keys = 0, expiring = 0;
   bool exhausted = false;  // A walk through the whole range has found no key that the policy may evict.
   friend bool operator==(const RangeSize&, const RangeSize&) = default;
@@ -21,19 +21,19 @@ struct RangeSize {
 
 struct RangeSizesFrame {
   KeyspaceId keyspace;
-  std::map<RangeId, RangeSize> ranges;  // These are the ranges that the sender leads and has weighed.
+  std::map<RangeId, RangeSize> ranges;  // The ranges that the sender leads and whose size it knows.
   std::string encode() const;
   static std::optional<RangeSizesFrame> decode(std::string_view frame);
 };
 
-// How easily a node would lose the keys of a keyspace that it leads.
+// The distribution of eviction ranks among the keys of a keyspace that one node leads.
 struct NodeRanks {
-  uint64_t bytes = 0;           // The weight of the keys that the policy may evict.
-  std::vector<uint64_t> ranks;  // Each eviction_rank() stands for an equal part of the keys. Empty: they are unknown.
+  uint64_t bytes = 0;           // The total size of the keys that the policy may evict.
+  std::vector<uint64_t> ranks;  // Quantiles of eviction_rank() over these keys. Empty if unknown.
   friend bool operator==(const NodeRanks&, const NodeRanks&) = default;
 };
 
-// A build that lacks this frame ignores it, and shares the excess by bytes alone.
+// Older builds ignore this frame, and divide the bytes to evict among the nodes by size alone.
 struct EvictionRanksFrame {
   KeyspaceId keyspace;
   uint8_t policy = 0;  // The number of the EvictionPolicy that has given the ranks.

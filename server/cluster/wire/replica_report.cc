@@ -8,7 +8,7 @@ namespace cairn::server {
 namespace {
 constexpr uint64_t kReportedEventsMax = 1024;
 
-// They stand where a report would, behind an empty role.
+// ACL LOG entries are encoded in place of a replica report. An empty role marks them.
 void put_denials(std::string& out, const std::vector<ReportedDenial>& denials) {
   put_bytes(out, {});
   for (const ReportedDenial& d : denials) {

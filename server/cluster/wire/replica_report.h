@@ -1,4 +1,4 @@
-// What a node tells about one replica, about its part in a trace or about its denials, and the frames that ask for it
+// The frames with which one node asks another for the state of a replica, its steps of a command trace, or its ACL LOG
 // (docs/internals/formats/peer.md).
 #pragma once
 
@@ -35,7 +35,7 @@ struct ReplicaReport {
   std::vector<uint64_t> terms = {};  // The terms of the newest entries in the log, which end with that of `last`.
   // Only the part of a trace has the following fields.
   Instant clock = 0;       // The monotonic clock of the node, when it made the report.
-  uint64_t dropped = 0;    // The steps that were beyond the limit.
+  uint64_t dropped = 0;    // The number of trace steps that were dropped because of the limit.
   bool under_way = false;  // The node expects further steps.
   Instant heard_at = 0;    // When the report has arrived, by the clock of the node that has asked. It is not sent.
   friend bool operator==(const ReplicaReport&, const ReplicaReport&) = default;

@@ -19,7 +19,8 @@ bool has_several_zones(const Directory& directory) {
 
 bool ClientOriginWatch::is_on() const { return state_.options.follow_clients && state_.level() >= kLoadOriginsLevel; }
 
-// Without this the planner would spread the leaders after each failover, split and merge, and then bring them back.
+// Returns the client location that was last reported for the range or its busiest parent. Without it the planner would
+// spread the leaders after each failover, split and merge, and then move them back.
 ClientPlace ClientOriginWatch::inherited(const sharding::RangeDescriptor& shape) const {
   if (const auto own = facts_.find(shape.id); own != facts_.end()) return own->second.clients;
   const RangeFacts* busiest = nullptr;
@@ -28,7 +29,7 @@ ClientPlace ClientOriginWatch::inherited(const sharding::RangeDescriptor& shape)
     if (known != facts_.end() && (busiest == nullptr || known->second.load > busiest->load)) busiest = &known->second;
   };
   for (const auto& [parent, serial] : shape.made_from) consider(parent);
-  if (shape.made_from.empty() && shape.generation > 1) {  // The right half of a split lies behind its parent.
+  if (shape.made_from.empty() && shape.generation > 1) {  // After a split, the parent is the left neighbour.
     const sharding::RangeMap& map = data_plane_.ranges().map();
     const auto* left = is_ordered(shape.keyspace_id) ? map.span_below(shape.keyspace_id, shape.start_key)
                                                      : map.span_at(shape.keyspace_id, shape.first_slot - 1);
@@ -43,7 +44,8 @@ ClientOriginWatch::Watched ClientOriginWatch::begin(Replica& replica, Instant no
   return {ClientOrigins(place.node, std::move(place.zone)), now};
 }
 
-// A client goes where the leader is only if it can be told MOVED. Any other counts for its node, also while that leads.
+// Takes the range's command counts since the last call. Clients that can be redirected with MOVED follow the leader, so
+// they count for no node. All others count for the node that they are connected to.
 ClientOrigins::Period ClientOriginWatch::take_period(Replica& replica) const {
   OriginCounts counts = std::exchange(replica.load().origins(), {});
   const Directory& directory = state_.directory;
@@ -69,7 +71,7 @@ ClientPlace ClientOriginWatch::look(Replica& replica, Watched& watched, Instant 
   }
   const Duration period = std::max<Duration>(state_.options.follow_clients_time / kOriginPeriods, 1);
   if (const uint64_t periods = (now - watched.period_began) / period; periods != 0) {
-    // A node looks at its idle ranges only now and then.
+    // Idle ranges are sampled less often, so add an empty period for each one that was skipped.
     for (uint64_t missed = 1; missed < std::min(periods, kMissedPeriodsMax); ++missed) watched.origins.add({});
     watched.origins.add(take_period(replica));
     watched.period_began = now;

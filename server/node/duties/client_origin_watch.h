@@ -38,7 +38,7 @@ class ClientOriginWatch : NodePart {
   bool loop_is_full() const { return relief_.yields(); }
 
  private:
-  // The round of LoopRelief that is under way.
+  // The current measurement period for LoopRelief.
   struct Round {
     Instant began = 0;
     uint64_t uptime_ms = 0, busy_us = 0;  // These are the node's figures at its beginning.

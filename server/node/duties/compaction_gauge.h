@@ -14,7 +14,8 @@ class CompactionGauge {
   static constexpr uint64_t kRunsOfLag = 72;
   static constexpr Duration kWellAfter = 10 * kSecond;
 
-  void look(Instant now, uint64_t unmerged_runs);  // The runs are those of storage::WritePressure.
+  // `unmerged_runs` is the count of sorted runs from storage::WritePressure.
+  void look(Instant now, uint64_t unmerged_runs);
   bool lags() const { return lags_; }
 
  private:

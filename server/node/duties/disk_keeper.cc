@@ -18,15 +18,16 @@ constexpr Duration kCountingPausePerReplica = kMillisecond, kWalkPausePerFile = 
 constexpr Duration kWalkAtLeastEvery = 10 * kSecond;
 constexpr Duration kLogShrinksWithin = 2 * kSecond;
 constexpr uint64_t kSegmentsOfShortLog = 3;
-// What the reserve gives up for a write that has failed stays free so long.
+// After the reserve file has shrunk for a failed write, it does not grow again for this long.
 constexpr Duration kRegrowthPause = 5 * kSecond;
 constexpr Duration kProbeQuotaEvery = 2 * kSecond, kProbeQuotaWithRoomAfter = 13 * kSecond;
 constexpr uint64_t kQuotaProbeStepMin = 1U << 20;
 constexpr uint64_t kFreedForStart = 64U << 20;
-constexpr uint64_t kReserveGrowthMax = 16U << 20;  // At once, for the loop waits for it.
-constexpr uint64_t kDeletionsShare = 8;            // Of the tables.
-// A node with little data on a large disk that others share is not short of room. So shares of the disk refer to at
-// most so many times its files.
+// The limit for one step, because growing the file blocks the event loop.
+constexpr uint64_t kReserveGrowthMax = 16U << 20;
+constexpr uint64_t kDeletionsShare = 8;  // The space for deletions is the size of the SSTables divided by this.
+// A node with little data on a large shared disk is not short of space. So percentages of the disk refer to at most
+// this multiple of the node's own files.
 constexpr uint64_t kScaleOfFiles = 8, kScaleFilesMin = uint64_t{1} << 30;
 
 uint64_t slack_bytes(const NodeOptions& options) { return options.log.first_segment_bytes / 16; }
@@ -42,7 +43,8 @@ struct WalkedFiles {
   uint64_t bytes = 0, files = 0;
 };
 
-// A file with several names counts once in all. Files that go meanwhile do not count.
+// Adds up the sizes of the files in `dir`. A file's size is divided among its hard links, and files that are deleted
+// meanwhile are skipped.
 void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& sum) {
   const auto names = fs.list(dir);
   for (const std::string& name : names ? *names : std::vector<std::string>()) {
@@ -91,7 +93,8 @@ void DiskKeeper::tick(Instant now) {
     count_tables();
   }
   measure();
-  if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();  // The log has got no further segment.
+  // The log has failed to allocate a segment.
+  if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();
   probe_quota(now);
   follow_debts(kReserveGrowthMax);
   tell_storage();
@@ -171,7 +174,8 @@ void DiskKeeper::probe_quota(Instant now) {
   }
   note_refused_write();
   if (fits) probe_at_ = regrow_at_ = now;
-  // Without a known quota only the reserve protects the debts, so there must be room for all of it first.
+  // Once the quota is forgotten, only the reserve file guarantees space for work that must finish. So the whole reserve
+  // has to fit first.
   if (fits && !account_.full()) account_.forget_quota();
   (void)reserve_.resize(before);
   measure();
@@ -209,7 +213,8 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
   return trial.room();
 }
 
-// Deletions wait only for room that will come. A log that no longer shrinks promises none.
+// Publishes whether the disk is full, and whether deletions may run. They wait only if space is about to be freed,
+// which cannot be expected of a log that has stopped shrinking.
 void DiskKeeper::note_fullness() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
@@ -233,7 +238,8 @@ void DiskKeeper::tell_storage() {
   note_fullness();
 }
 
-// Only a budget or a quota needs these bytes, since the free space has them anyway. Operators want to see them too.
+// Measures held_bytes() by listing the data folders. That matters only with a disk budget, a volume size or a quota,
+// because the file system's free space already reflects those files.
 void DiskKeeper::look_for_held_files(Instant now) {
   const bool has_size = state_.options.volume_bytes != 0 || state_.options.disk_budget_bytes != 0;
   if ((!has_size && !account_.assumes_quota()) || now < walk_at_) return;

@@ -18,13 +18,14 @@ class DiskKeeper : NodePart {
  public:
   explicit DiskKeeper(const NodePart& part);
 
-  // A start may spend the whole reserve. The first call comes before it writes anything, the second when all is open.
+  // Startup may use all reserved space. Call begin_start() before its first write, and end_start() when the log and the
+  // store are open.
   void begin_start();
   void end_start();
   void tick(Instant now);
 
   std::optional<TempBytes> claim(uint64_t bytes, storage::DiskUse use);
-  // A write has found no space in spite of its claim. True: the reserve has given some more.
+  // Call this when a write has failed for lack of space. Returns true if shrinking the reserve file has freed some.
   bool make_room();
   // The room that the node would have if its files took `freed` bytes less.
   uint64_t room_without(uint64_t freed) const;

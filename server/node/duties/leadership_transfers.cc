@@ -10,11 +10,12 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kUnhealthyRetryPause = 500 * kMillisecond;  // Between two attempts for the same range.
-constexpr Duration kHandoverPause = 2 * kSecond;               // after a handover was asked for
+constexpr Duration kHandoverPause = 2 * kSecond;               // The wait before the same transfer is tried again.
 constexpr size_t kHandoversAtOnce = 4;
-constexpr size_t kReplicasAHandover = 256;  // one more at once for so many
+constexpr size_t kReplicasAHandover = 256;  // One more transfer may run at once for every so many local replicas.
 
-// Not in the middle of a split or merge, and not if its replica is about to go.
+// Whether the node may become the range's leader. It may not during a split or merge, or if its replica is being moved
+// away.
 bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
   if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kNone) return row != nullptr;
   return std::ranges::any_of(row->order.members, [&](const auto& member) { return member.first == node; });
@@ -49,7 +50,8 @@ void LeadershipTransfers::hand_back() {
   }
 }
 
-// Who leads the range next: its advertised owner, or one of those that lack little, another one for each range.
+// Chooses the next leader: the range's owner in the slot map, or else a voter that is nearly caught up. The choice
+// varies by range, to spread the load.
 NodeId LeadershipTransfers::successor(const Replica& replica) const {
   const consensus::Status status = replica.core().status();
   const NodeId owner = state_.directory.owner(replica.range());
@@ -116,7 +118,7 @@ NodeId LeadershipTransfers::healthier_successor(const Replica& replica, bool mus
         !health_.takes_leadership(node, replica.range()))
       continue;
     if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-    // A build without findings knows of no probation, and would hand the range straight back.
+    // An older build that sends no Findings knows nothing of probation, and would hand the leadership straight back.
     const bool keeps_it = health_.own_report().disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
     const std::pair rank(keeps_it && health_.disk_pace(node) == DiskPace::kFine && !health_.is_poor_leader(node),
                          peer.match);

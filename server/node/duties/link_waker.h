@@ -1,6 +1,6 @@
-// Tells the links of a large cluster which of them are in use, so that only the others rest (see node_links.h). A link
-// is in use while it carries consensus messages or forwarded commands, or a leader serves by a lease that rests on it.
-// Safety does not depend on this: a leader without a lease confirms its reads by a round, and that wakes the links.
+// In a large cluster, idle links are quiesced and send fewer heartbeats (node_links.h). This class keeps a link active
+// while it carries consensus messages or forwarded commands, or while a serving leader's lease depends on it. Safety
+// does not depend on this: a leader without a lease confirms reads with a quorum, which activates the links.
 #pragma once
 
 #include <map>

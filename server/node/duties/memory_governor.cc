@@ -15,12 +15,13 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kLogPauseForEachReplica = 50 * kMicrosecond;  // So counting takes the same small share of any node.
+// The interval between measurements grows with the replicas, so their share of the CPU stays constant.
+constexpr Duration kLogPauseForEachReplica = 50 * kMicrosecond;
 constexpr uint64_t kLogBytesWorthAFlush = 1U << 20;
 constexpr uint64_t kEvictedAtOnceMax = 8U << 20;  // That takes the event loop about a millisecond.
 constexpr Duration kExhaustedBeforeWarning = 10 * kSecond, kBudgetWarningEvery = 3600 * kSecond;
 
-// A follower that lacks what is dropped here gets a snapshot.
+// Drops old log entries from memory. A follower that still needs them gets a snapshot instead.
 void trim_log(Replica& replica, uint64_t bytes_max) {
   replica.compact_log(false, bytes_max);
   const consensus::ReplicatedLog& log = replica.core();
@@ -78,7 +79,8 @@ void MemoryGovernor::measure_logs() {
     all += log_memory(replica->core());
   }
   budget.set_measured(MemoryConsumer::kLogEntries, all);
-  // A snapshot costs more than a smaller cache does, so the logs may take half of what they and the block cache have.
+  // The logs may use half of the memory that they share with the block cache, because sending a snapshot costs more
+  // than a smaller cache does.
   const uint64_t share = std::max(budget.total() / 16, (payloads + budget.left()) / 2);
   if (payloads <= share) return;
   std::vector<uint64_t> sizes;
@@ -93,8 +95,8 @@ void MemoryGovernor::measure_logs() {
   }
 }
 
-// The figure rises at once and falls slowly. So a reservation that is not filled yet makes room all the same, and the
-// block cache does not follow every short dip.
+// Estimates the memory that no known consumer accounts for. The estimate rises at once and falls slowly, so that a
+// reservation that is not yet in use still shrinks the block cache, and short dips do not grow it.
 void MemoryGovernor::measure_other() {
   MemoryBudget& budget = *state_.memory;
   const uint64_t before = budget.used(MemoryConsumer::kOther);

@@ -12,7 +12,8 @@
 
 namespace cairn::server {
 
-uint64_t log_memory(const consensus::ReplicatedLog& log);  // Counts the payloads, and the place of every entry.
+// Returns the bytes of the log's payloads plus the overhead of each entry.
+uint64_t log_memory(const consensus::ReplicatedLog& log);
 
 // Returns the highest cap under which the capped `sizes` add up to `total` at most. UINT64_MAX: they need no cap.
 uint64_t fair_cap(std::vector<uint64_t> sizes, uint64_t total);

@@ -11,7 +11,8 @@
 
 namespace cairn::server {
 namespace {
-// All nodes find a slow one at nearly the same time. This is long enough for their promises to end and for an election.
+// How long a slow node is treated as dead. All nodes detect it at nearly the same time, so this is enough for its
+// leases to expire and for an election.
 constexpr Duration kShunFor = 1500 * kMillisecond;
 constexpr Duration kShunPause = 10 * kSecond;
 
@@ -29,7 +30,8 @@ bool has_peers(const NodeState& state) {
   return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) { return is_peer(node.second, state); });
 }
 
-// A peer counts as heard from its first frame on, which may be an answer that says nothing of its links.
+// Whether all peers have reported their links. Being reachable is not enough, because a peer's first frame may lack
+// that report.
 bool all_peers_have_told(const NodeState& state) {
   return std::ranges::all_of(state.directory.nodes(), [&](const auto& node) {
     if (!is_peer(node.second, state)) return true;
@@ -41,7 +43,7 @@ bool all_peers_have_told(const NodeState& state) {
 
 void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
-  // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
+  // Only reports of peers can clear a node's slow state, so the sole survivor of a recovery has to reset it.
   if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
@@ -57,7 +59,7 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
   for (const auto& [node, report] : state_.liveness) {
     if (report.liveness.reachable) own.reaches.push_back(node);
     if (report.slow) own.slow.push_back(node);
-    // A node that stands still has a message of its own, and counts as dead here.
+    // A stalled node counts as dead here. The status reports it separately.
     if (!report.heard() || report.stands_still || members_among({node}, state_).empty()) continue;
     views[node] = {report.liveness.incarnation, members_among(report.reachable, state_),
                    members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_),
@@ -117,7 +119,8 @@ void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
   Instant& shun_at = slow_nodes_.at(node);
   if (state_.network.of(state_.identity.node) != Ailment::kNone || now < shun_at) return;
   shun_at = now + kShunPause;
-  // The first shun also takes back the commands that wait for the node. It would only stop a range that needs the node.
+  // The first time, also ignore a node that leads nothing here, to reroute the commands that wait for it. Do not if it
+  // leads only ranges that need it for their majority.
   const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
   if (leads_in_vain(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
     links_->shun(node, kShunFor);

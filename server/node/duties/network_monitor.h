@@ -26,7 +26,7 @@ class NetworkMonitor : NodePart {
   void depose(Instant now, NodeId node, bool first);
 
   const std::unique_ptr<LinkDriver>& links_;
-  std::map<NodeId, Instant> slow_nodes_;                 // Each is not shunned again before its time.
+  std::map<NodeId, Instant> slow_nodes_;  // For each slow node, the earliest time to treat it as dead again.
   std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The ill links of the last tick.
 };
 

@@ -14,13 +14,17 @@ namespace {
 constexpr Duration kReportEvery = kSecond;
 constexpr Duration kChangeEvery = 200 * kMillisecond;
 constexpr size_t kReplicasATick = 1000;
-constexpr Duration kIdleSurveyEach = 20 * kMillisecond;  // between two surveys of an idle node, for each replica
-constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for so long: a copy lags
+// An idle node waits this long per replica between two surveys.
+constexpr Duration kIdleSurveyEach = 20 * kMillisecond;
+constexpr Duration kLagAfter = 3 * kSecond;  // A replica lags if it has lacked a log entry for this long.
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
-constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
-constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
-constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+// How long the disk counts as full after a failed write. It exceeds a tablet's retry interval.
+constexpr Duration kRoomSettles = 6 * kSecond;
+// How long a changed report is repeated to all peers. Frames may be lost, and peers notice a change at different times.
+constexpr Duration kNewsRepeatedFor = 4 * kSecond;
+// After this many missed reports, an idle peer's last report is no longer extended.
+constexpr uint64_t kMissedTurnsMax = 2;
 
 bool has_whole_copies(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
@@ -45,18 +49,19 @@ void NodeHealthMonitor::tick(Instant now) {
   if (survey_) look_on(now);
 }
 
-// The others shall know at once who leads, and where they can hand leadership to.
+// Whether to report early, because peers need to know quickly who leads and who can accept leadership.
 bool NodeHealthMonitor::changed() const {
   return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
          own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != leaderships();
 }
 
-// Differs once a range here has another leader or other copies, or a node has come or gone.
+// Returns a counter that changes when a local range changes its leader or members, or a node comes or goes.
 uint64_t NodeHealthMonitor::leaderships() const { return hearings_ + data_plane_.status_changes(); }
 
 bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
 
-// A write that has found no space may fail again. The account needs no such doubt, for it waits for room to spare.
+// After a write has failed for lack of space, the disk counts as full for a while, because the retry may fail too.
+// DiskAccount has its own hysteresis and needs no such delay.
 void NodeHealthMonitor::look_for_room(Instant now) {
   if (!data_plane_.log().has_room() || !data_plane_.store().has_room()) room_at_ = now + kRoomSettles;
   state_.full.own = state_.full.account || now < room_at_;
@@ -72,7 +77,8 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
-    // Late reports look like a clock that is behind, also those that came before the way was found slow.
+    // Delayed reports make the peer's clock seem behind. So drop all its samples, including those from before the link
+    // was found slow.
     if (const auto peer = peers_.find(id); peer != peers_.end() && state_.is_slow(state_.identity.node, id))
       peer->second.clocks.clear();
     const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
@@ -85,9 +91,10 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
   }
 }
 
-// ---- the own report ----
+// ---- this node's report ----
 
-// Thousands of idle replicas are looked at less often.
+// Whether the last report can be sent again without a new survey. That saves CPU on a node with thousands of idle
+// replicas.
 bool NodeHealthMonitor::nothing_happened(Instant now) const {
   return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
          logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
@@ -100,7 +107,7 @@ void NodeHealthMonitor::begin_survey(Instant now) {
   survey_.emplace();
   surveyed_at_ = now;
   surveyed_log_ = logged();
-  // What changes during a survey of several ticks may be behind its place already.
+  // Read the counter now: a survey takes several ticks, and misses changes to replicas that it has already visited.
   own_leaderships_ = leaderships();
 }
 
@@ -147,7 +154,8 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
   survey_->led[std::move(copies)].push_back(range);
 }
 
-// It asks what the router asks before it hands a command to the replica, so it sees every cause.
+// Uses the same test as the router, Replica::leads(), so it detects every reason why an elected leader takes no
+// commands.
 bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
   if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
   Pause pause{replica.shape().generation, replica.shape().serial, now};
@@ -158,7 +166,8 @@ bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
   return now >= pause.since + kReportGood;
 }
 
-// Some entries are always on their way. A copy lags if it still lacks one that was the newest some seconds ago.
+// Some entries are always in flight. So a replica lags only if it still lacks an entry that was the newest some seconds
+// ago.
 CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
                                           Instant now) {
   if (match >= last) return CopyState::kWhole;
@@ -212,7 +221,8 @@ void NodeHealthMonitor::tell(Instant now) {
   }
 }
 
-// ClusterWallClock counts a report for five seconds. With rarer ones, the busy nodes alone would vote on the time.
+// The result is capped because ClusterWallClock uses a report for only five seconds. With rarer reports, the busy nodes
+// alone would determine the cluster's time.
 uint64_t NodeHealthMonitor::rest_rounds() const {
   const uint32_t rounds = state_.rest_rounds();
   constexpr uint64_t kReportRoundsMax = 4;
@@ -224,7 +234,8 @@ Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds
 // True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
 bool NodeHealthMonitor::repeats_itself(Instant now) {
   if (rest_rounds() == 1) return false;
-  uint64_t heard = hearings_ << 32;  // A cut between two peers is news too, because they need this node as a witness.
+  // A broken link between two peers counts as a change too, because each needs this node's report about the other.
+  uint64_t heard = hearings_ << 32;
   for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
   std::pair gist(own_, heard);
   gist.first.wall_ms = 0;
@@ -235,7 +246,7 @@ bool NodeHealthMonitor::repeats_itself(Instant now) {
   return now >= news_at_ + kNewsRepeatedFor;
 }
 
-// A peer sends every change at once. So its last report holds for as long as the link hears the process that sent it.
+// A peer reports every change at once. So its last report stays valid while heartbeats of the same process arrive.
 void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
   const uint64_t rounds = rest_rounds();
   if (rounds == 1) return;
@@ -246,7 +257,8 @@ void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
   }
 }
 
-// At once: an operator who has taken a step on all nodes goes on with the next one.
+// Reports a change at once, because an operator who enables peer TLS in stages starts the next stage as soon as all
+// nodes have finished this one.
 void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
   if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) tell(loop_.now());
 }
@@ -267,7 +279,8 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   peer.reported_at = loop_.now();
   if (!delayed) {
     state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-    // A node that has just started gets the reports that have waited on a slow way before it knows the way as slow.
+    // Take no clock sample just after startup: the report may have been delayed on a link that is not yet known as
+    // slow.
     if (state_.network.has_judged(from.node))
       peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
   }
@@ -317,7 +330,7 @@ uint32_t NodeHealthMonitor::level(NodeId node) const {
   return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
 }
 
-// The one in the middle: a report that was long under way says little.
+// Returns the median of the samples, since a delayed report gives an outlier.
 std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
   const Peer* peer = fresh(node);
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
@@ -326,7 +339,7 @@ std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
   return clocks[clocks.size() / 2] - static_cast<int64_t>(env_.clock->wall_ms() - loop_.now() / kMillisecond);
 }
 
-// What a process has said last holds, however long ago: its disk may keep it from saying more.
+// A process's last report counts however old it is, because a hung disk may keep it from sending another.
 DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
   DiskPace worst = DiskPace::kFine;
   if (node == state_.identity.node) {
@@ -346,7 +359,7 @@ bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
   const Peer* peer = fresh(node);
-  if (peer == nullptr) return true;  // of a build that says nothing
+  if (peer == nullptr) return true;  // The node may run a build that sends no reports.
   if (!peer->report.has_room || peer->report.draining) return false;
   return std::ranges::none_of(peer->report.unwell,
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
@@ -370,7 +383,7 @@ void NodeHealthMonitor::refuse_writes_without_space() {
       ++reachable;
       with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
     }
-    // A copy that waits for a snapshot stores nothing either, so the full one would have to.
+    // A replica that waits for a snapshot cannot store writes either, so it does not count towards the majority.
     if (with_room < reachable && replica->leads()) {
       for (const consensus::PeerStatus& peer : replica->core().status().peers) {
         const NodeId node = peer.member.node;
@@ -385,7 +398,7 @@ void NodeHealthMonitor::refuse_writes_without_space() {
   }
 }
 
-// ---- the whole ----
+// ---- the health of the cluster ----
 
 HealthView NodeHealthMonitor::view() const {
   HealthView view;
@@ -393,7 +406,7 @@ HealthView NodeHealthMonitor::view() const {
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
   view.briefed = state_.network.briefed();
-  // A node that is cut off has only old news of the links between the others.
+  // A partitioned node has only outdated reports on the links between the others.
   if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.links_with_symptoms(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();

@@ -41,13 +41,13 @@ class NodeHealthMonitor : NodePart {
   const HealthSummary& summary() const;
   // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
   std::optional<int64_t> clock_ms(NodeId node) const;
-  // What another node has last said of itself, however long ago; null: nothing.
+  // Returns a peer's last reported figures, however old, or null.
   const NodeFacts* facts(NodeId node) const;
-  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Of this node too.
+  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Unlike facts(), this also works for the local node.
   // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
   // reported lately.
   uint32_t level(NodeId node) const;
-  Duration longest_report_interval() const;  // So rarely may a healthy peer report.
+  Duration longest_report_interval() const;  // The longest time between two reports of a healthy peer.
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
   const std::optional<NodeFacts>& own_facts() const { return own_facts_; }
   std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
@@ -99,7 +99,7 @@ class NodeHealthMonitor : NodePart {
   CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
   void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
   void tell(Instant now);
-  uint64_t rest_rounds() const;  // An unchanged report goes to each peer in one of so many rounds.
+  uint64_t rest_rounds() const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
   bool repeats_itself(Instant now);
   void extend_unchanged_reports(Instant now);
   bool refuses_entries() const;  // See HealthReport::log_full.

@@ -1,4 +1,4 @@
-// What every part of a node is given, beside the other parts that it uses.
+// The base class of a node's components. It holds the references that they all need.
 #pragma once
 
 namespace cairn::server {

@@ -15,7 +15,8 @@ constexpr Duration kCommitsStallAfter = 3 * kSecond;
 void OutcomeMonitor::tick(Instant now) {
   if (now < look_at_) return;
   look_at_ = now + kOutcomeLookEvery;
-  // A client whose commands wait for a leader fails only once in that time.
+  // The flag stays set for longer than wait_for_leader, because a client without a leader gets only one error in that
+  // time.
   const uint64_t failed = failed_commands();
   if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
   state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = commits_stall(now)};

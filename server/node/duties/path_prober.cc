@@ -11,8 +11,10 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kPaddedIntervalMin = 4 * kSecond;
-constexpr Duration kPaddedIntervalPerPeer = 400 * kMillisecond;  // So a large cluster sends no more padding.
-constexpr size_t kSideProbedPeersMax = 16;  // With more peers, these connections would take too many descriptors.
+// The interval grows with the peers, so a node's total padding traffic stays constant.
+constexpr Duration kPaddedIntervalPerPeer = 400 * kMillisecond;
+// With more peers the side channels are not probed, because that would open too many sockets.
+constexpr size_t kSideProbedPeersMax = 16;
 constexpr Duration kClockDelayMax = 500 * kMillisecond;
 }  // namespace
 
@@ -33,7 +35,8 @@ PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
   if (life > peer.life) {
     peer = {.life = life, .path = {}};
     peer.path.connection_lost(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
-    // The new process may be of a build that knows no bypass. What has taken one to the old process is in doubt.
+    // The restarted peer may run a build that does not accept side-channel frames on the data connection. Frames that
+    // were sent that way to its old process may be lost.
     const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
     if (std::erase_if(data_plane_.sender().bypasses(), is_to_node) > 0) data_plane_.peer_lost(node);
   }
@@ -75,7 +78,7 @@ void PathProber::connection_lost(NodeId peer, Channel channel) {
   const auto found = peers_.find(peer);
   if (found == peers_.end()) return;
   found->second.path.connection_lost(loop_.now(), channel, env_.data->traffic(peer, Channel::kData));
-  // At once: what is sent again after the loss must not take the same way.
+  // Update the bypasses now, so that frames which are resent after the loss avoid the blocked channel.
   follow_bypasses(loop_.now(), peer, found->second);
 }
 
@@ -85,7 +88,8 @@ bool PathProber::is_delayed(NodeId peer) const {
   return found->second.path.delay(loop_.now()) > kClockDelayMax || state_.is_slow(state_.identity.node, peer);
 }
 
-// A bypass ends only when the peer has read all that took it. Otherwise a later frame could overtake an earlier one.
+// Redirects a blocked side channel to the data connection, and back. The bypass ends only when the peer has read all
+// redirected frames, or a later frame could overtake them.
 void PathProber::follow_bypasses(Instant now, NodeId node, Peer& peer) {
   FrameSender::Bypasses& bypasses = data_plane_.sender().bypasses();
   for (const Channel channel : {Channel::kBulk, Channel::kLarge}) {

@@ -27,10 +27,11 @@ void PlannerDriver::tick() {
   go_on();
 }
 
-// On every node, so that a new leader of the system range need not begin to count.
+// Tracks how long each member has been unreachable. Every node does so, so that a new leader of the system range does
+// not start from zero.
 void PlannerDriver::watch_silence() {
   const Instant now = loop_.now();
-  const bool cut_off = !data_plane_.hears_system_leader();  // then all the others seem silent
+  const bool cut_off = !data_plane_.hears_system_leader();  // To a partitioned node, all others would seem dead.
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto hears_it = [&](const auto& peer) {
       return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
@@ -68,7 +69,7 @@ void PlannerDriver::go_on() {
   if (const auto* transfer = std::get_if<consensus::Transfer>(&step)) replica->step(*transfer);
 }
 
-// After an error it looks again.
+// Searches for existing keys with the prefix of a new rule. After an error, a later call searches again.
 void PlannerDriver::check_rule() {
   const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
   if (!due) return;
@@ -154,7 +155,7 @@ PlannerFacts PlannerDriver::facts() const {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
     if (const auto disk = health_.disk_facts(id)) {
-      // In whole percent, so that not every write calls for a new plan.
+      // Round down to whole percent, so that not every write triggers a new plan.
       const uint64_t percent = std::max<uint64_t>(disk->scale_bytes / 100, 1);
       node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
       node.disk_bytes = disk->scale_bytes;

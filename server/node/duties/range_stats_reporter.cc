@@ -9,13 +9,17 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kMeasureEvery = kSecond;
-constexpr Duration kMeasureUnwellEvery = 100 * kMillisecond;  // the planner waits for it
+// Unhealthy ranges are measured more often, because the planner waits for them to recover.
+constexpr Duration kMeasureUnwellEvery = 100 * kMillisecond;
 constexpr Duration kTallyEvery = 200 * kMillisecond;
-constexpr Duration kTooLargeToldFor = 3 * kSecond;    // Every node samples it within this time.
-constexpr Duration kTellAllEvery = 10 * kSecond;      // frames may be lost
-constexpr Duration kTellAllEach = 20 * kMillisecond;  // less often with thousands of ranges
-constexpr uint64_t kHealthyLag = 1024;                // entries
-constexpr uint64_t kNewsShare = 50;                   // a figure that has changed by less is not told
+// How long CommandMix::too_large stays set, so that every node samples it.
+constexpr Duration kTooLargeToldFor = 3 * kSecond;
+// Unchanged statistics are resent this often, in case frames were lost.
+constexpr Duration kTellAllEvery = 10 * kSecond;
+// The resend interval per range, which matters with thousands of ranges.
+constexpr Duration kTellAllEach = 20 * kMillisecond;
+constexpr uint64_t kHealthyLag = 1024;  // A healthy follower is at most this many entries behind.
+constexpr uint64_t kNewsShare = 50;     // A figure is reported again when it has changed by more than 1/50.
 
 bool differ(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b) > std::max(a, b) / kNewsShare; }
 
@@ -32,7 +36,8 @@ void add_mix(CommandMix& sum, const CommandMix& part) {
   sum.too_large = sum.too_large || part.too_large;
 }
 
-// Empty: the range cannot split. A key with more than half of the bytes gets a range of its own.
+// Returns the key that halves the range's bytes, or an empty string if it cannot split. A key with more than half of
+// the bytes gets a range of its own.
 std::string middle_by_bytes(Replica& replica) {
   std::optional<std::string> key = sharding::key_of_bound(replica.tablet().middle_key());
   if (!key) return {};
@@ -163,7 +168,7 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
     if (hot) facts.middle = replica.load().middle_key(shape);
     facts.hot_split = facts.middle.empty() ? 0 : 1;
     if (facts.middle.empty()) facts.middle = middle_by_bytes(replica);
-    // Only SSTables tell the middle.
+    // The split key is estimated from SSTables only, so flush if most data is in the memtable.
     if (facts.bytes > options.split_bytes && 2 * stats.memtable_bytes > facts.bytes) replica.tablet().flush();
   } else if (hot) {
     facts.hot_split = replica.load().middle(shape.first_slot, shape.last_slot);

@@ -17,7 +17,7 @@ class NodeHealthMonitor;
 
 class RangeStatsReporter : NodePart {
  public:
-  // Where a node has said that it runs, and whether it wants relief from the ranges of its clients.
+  // A node's reported zone and machine, and whether its event loop is saturated (see LoopRelief).
   struct Location {
     std::string zone, machine;
     bool loop_is_full = false;

@@ -56,8 +56,9 @@ struct KeyspaceService {
   bool serves_some = false, serves_all = true;
 };
 
-// A node without a majority assumes that the others run on the far side of a network partition. What it serves with a
-// leader, they cannot serve. They may well serve a convergent keyspace too.
+// Whether serving this keyspace justifies reporting ready. A node in a minority assumes that the others run on the far
+// side of a network partition. They cannot serve a range whose leader is on this side, but they can serve an eventually
+// consistent keyspace.
 bool is_reason_to_stay_ready(KeyspaceId keyspace, KeyspaceService service, NodeCounts nodes) {
   const bool reaches_half = 2 * nodes.reached >= nodes.members;
   if (consensus::is_convergent(keyspace)) return reaches_half && service.serves_all;
@@ -122,7 +123,8 @@ std::string ReadinessCheck::unfinished_start() const {
   return {};
 }
 
-// The diagnosis blames a node only while most nodes are healthy.
+// Returns a problem of this node alone. NetworkDiagnosis blames a node only while most nodes are healthy, so this never
+// makes all nodes unready for a network fault.
 std::string ReadinessCheck::own_fault() const {
   if (state_.draining) return "draining";
   if (std::string why = unfinished_start(); !why.empty()) return why;
@@ -147,7 +149,7 @@ std::string ReadinessCheck::lack_of_service() const {
   std::map<KeyspaceId, KeyspaceService> keyspaces;
   for (const auto& [id, range] : state_.directory.ranges()) {
     if (range.keyspace_id == kCursorKeyspace) continue;
-    // A convergent replica always leads its own log, so its leader says nothing.
+    // An eventually consistent replica always leads its own log, so having a leader proves nothing for it.
     const auto local = data_plane_.replicas().find(id);
     const bool follows_leader = local != data_plane_.replicas().end() && !consensus::is_convergent(range.keyspace_id) &&
                                 data_plane_.ranges().established(*local->second);

@@ -19,9 +19,10 @@ class ReadinessCheck : NodePart {
 
   void tick(Instant now);
 
-  std::string obstacle() const;               // This is the rule of /readyz.
+  std::string obstacle() const;               // Returns why /readyz fails.
   std::string obstacle_to_any_range() const;  // Stricter: every local replica must also have a way to a leader.
-  std::string expired_certificate() const;    // This is one of the obstacles.
+  // The part of obstacle() that checks the certificate of the TLS client port.
+  std::string expired_certificate() const;
 
  private:
   std::string unfinished_start() const;

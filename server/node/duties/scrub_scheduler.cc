@@ -18,7 +18,7 @@ std::string scrub_path(const std::string& data_dir) { return storage::join_path(
 
 }  // namespace
 
-// What the file does not tell costs a scrub that is late or early, nothing else.
+// A missing or corrupt file is no error, because it only makes the next scrub early or late.
 void ScrubScheduler::load() {
   base_ms_ = env_.clock->wall_ms();
   const auto text = storage::read_file(*env_.fs, scrub_path(state_.options.data_dir));
@@ -31,7 +31,7 @@ void ScrubScheduler::load() {
       return;
     }
   }
-  save();  // a node that never runs for a whole interval is scrubbed all the same
+  save();  // Save the start of the interval, so that a node that restarts often is still scrubbed.
 }
 
 void ScrubScheduler::save() {
@@ -53,7 +53,7 @@ bool ScrubScheduler::start(const std::vector<RangeId>& ranges) {
 
 bool ScrubScheduler::cancel() {
   if (!data_plane_.store().cancel_scrub()) return false;
-  base_ms_ = env_.clock->wall_ms();  // whoever cancels it does not want the next one at once
+  base_ms_ = env_.clock->wall_ms();  // Restart the interval, so that the next scrub does not begin at once.
   of_all_ = false;
   return true;
 }
@@ -66,7 +66,8 @@ void ScrubScheduler::look_for_files() {
   data_plane_.store().look_for_missing_tables();
 }
 
-// Nodes that were set up together do not scrub together.
+// Starts a scrub when the interval is over. The times are staggered, so that nodes which were set up together do not
+// scrub together.
 void ScrubScheduler::tick() {
   using State = storage::ScrubStatus::State;
   look_for_files();
