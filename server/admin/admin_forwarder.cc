@@ -213,7 +213,7 @@ void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, co
                                 });
 }
 
-// These stand in for the checks that this node's own admin port would have made before it looked at the login.
+// Makes the checks that this node's admin port would have made before authentication, had the request come directly.
 std::optional<Problem> AdminForwarder::refuse_call(const std::optional<ForwardedRequest>& forwarded) const {
   if (!forwarded)
     return Problem{.status = 501, .detail = "the node cannot read the request", .hint = std::string(kAskDirectly)};
@@ -241,7 +241,7 @@ void AdminForwarder::take_call(std::string_view bytes, Transport::CallDone done)
   if (const auto refused = refuse_call(forwarded)) return done(encode_forwarded_reply(refused->reply()));
   const uint64_t call = ++last_call_;
   served_.emplace(call, std::move(done));
-  // A handler that never answers must not keep its place for ever.
+  // Free the request's slot after a timeout, in case its handler never answers.
   const TimerId limit =
       sources_.range_executor->run_after(handle_limit_of(forwarded->request), [this, call] { served_.erase(call); });
   const AdminDone answer = [this, call, limit](const AdminReply& reply) {

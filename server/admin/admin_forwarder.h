@@ -22,9 +22,10 @@ class AdminForwarder {
  public:
   // A forwarded request ends this much before the HTTP server's limit, so that the answer can name the silent node.
   static constexpr Duration kAnswerMargin = 300 * kMillisecond;
-  // Requests under way. Those that wait for a job must leave connections of the HTTP server to the others.
+  // Limits of concurrent forwarded requests. Those that wait for a job have a lower limit, so that they cannot occupy
+  // all HTTP connections.
   static constexpr size_t kSentMax = 512, kSentWaitsMax = 16, kServedMax = 64;
-  // Callers without a login must not hold so many connections that the probes of this node find none.
+  // The limit for unauthenticated callers, so that they cannot occupy the connections that health probes need.
   static constexpr size_t kStrangersMax = 8;
   static constexpr size_t kAllAnswersBytesMax = size_t{64} << 20;
 
@@ -59,7 +60,8 @@ class AdminForwarder {
   size_t sent_waits_ = 0;
   const std::shared_ptr<std::atomic<size_t>> strangers_ = std::make_shared<std::atomic<size_t>>(0);
   uint64_t last_call_ = 0;
-  std::map<uint64_t, Transport::CallDone> served_;  // They hold sockets, which must stay on the range loop.
+  // The incoming calls in progress. Their callbacks own sockets, which must stay on the range loop.
+  std::map<uint64_t, Transport::CallDone> served_;
 };
 
 }  // namespace cairn::server

@@ -24,7 +24,8 @@ using Proof = Caller::Proof;
 constexpr Duration kUsersLook = 2 * kMillisecond;
 constexpr Duration kUsersAwaited = 8 * kSecond;
 constexpr Duration kRangeLoopAwaited = 3 * kSecond;
-constexpr std::string_view kUnknownUser = "(unknown)";  // What names no user may be a password in the wrong place.
+// Logged instead of an unknown user name, which may be a password typed into the wrong field.
+constexpr std::string_view kUnknownUser = "(unknown)";
 
 struct WrongLogin {
   std::string why;
@@ -82,7 +83,7 @@ Identified by_token_hash(const std::string& hash, const acl::UserTable& table, u
   return std::unexpected(WrongLogin{"the token is wrong"});
 }
 
-// A caller without a proof has not tried to log in.
+// Authenticates the request. If it has no credentials, the result is a Caller with Proof::kNone.
 Identified identify(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
   using Kind = HashedLogin::Kind;
   const HashedLogin login = hashed_login_of(request);
@@ -116,9 +117,9 @@ struct AdminLogins::Admission {
   std::shared_ptr<const AdminRequest> request;
   const Route* route = nullptr;
   Access needed = Access::kAdmin;
-  Admitted done;  // null: it has been called; on the admin thread, as the next one
+  Admitted done;  // Null once it has been called. Only the admin thread uses this field and the next.
   TimerId limit = 0;
-  Duration waited = 0;  // on the range loop
+  Duration waited = 0;  // Only the range loop uses this field.
 };
 
 void AdminLogins::adopt(Table table) {
@@ -145,7 +146,7 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = table();
   if (route == nullptr || last->version() == 0 || is_by_admin_token(*request)) return decide(*admission, last, false);
-  // What tells why the range loop hangs must not wait for it.
+  // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
   if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
@@ -229,7 +230,8 @@ std::string name_of(const Caller& caller) {
   return caller.proof == Proof::kAdminToken ? "(admin.token)" : "(anybody)";
 }
 
-// Of the query only what the route knows, and no key. Parameters that came in the body are written as if in the query.
+// Describes the request for the audit log. Unknown parameters and the names of keys are left out. Parameters from the
+// body are written as if they were in the query.
 std::string audited_text(const AdminRequest& request, const Route* route) {
   if (route == nullptr) return "(no such operation)";
   const size_t mark = std::min(request.target.find('?'), request.target.size());

@@ -17,7 +17,7 @@ class AdminSessions {
  public:
   static constexpr Duration kLifetime = 12 * 3600 * kSecond;
   static constexpr size_t kSessionsMax = 4096;
-  static constexpr size_t kSessionsOfUserMax = 64;  // A further one ends the user's oldest.
+  static constexpr size_t kSessionsOfUserMax = 64;  // Beyond this limit, a new session replaces the user's oldest.
 
   void add_routes(RouteTable& table);
   // Returns the login of the session whose token the request carries. None: it carries none, or the session has ended.

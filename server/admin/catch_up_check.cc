@@ -39,7 +39,7 @@ void CatchUpCheck::begin_round(Done done) {
   }
   const auto round = std::make_shared<Round>();
   round->done = std::move(done);
-  // The last answer arrives in the middle of the router's work, so the round goes on in a task of its own.
+  // The last answer is delivered from inside the router, so continue in a separate task to avoid reentering it.
   const auto all = std::make_shared<WaitGroup>([this, self = shared_from_this(), round](const auto& outcome) {
     round->obstacle = outcome.error;
     loop_.post([this, self, round] { await_commits(round, clock_.now() + kCatchUpPatience); });

@@ -33,7 +33,7 @@ class CatchUpSource {
   using Answered = std::function<void(std::optional<LeaderAnswer>)>;  // None: no leader has answered.
 
   virtual ~CatchUpSource() = default;
-  // Why the node cannot stand in for another one, however far its replicas are. Empty: there is no such reason.
+  // Returns a reason, other than lagging replicas, why this node cannot take over from another. Empty if there is none.
   virtual std::string obstacle() const = 0;
   // The ranges with a leader and a log of which the node should have a replica. The first is the system range.
   virtual std::vector<RangeId> ranges() const = 0;

@@ -5,7 +5,8 @@
 namespace cairn::server {
 namespace {
 
-// Reports and looks are not in step, so a look may find nothing new. Only a longer silence makes a node missing.
+// Reports are not synchronized with sampling, so a sample may find no new report. A node counts as missing only after
+// more such samples in a row.
 constexpr size_t kSilentLooksBorne = 2;
 
 // CONFIG RESETSTAT sets a counter back to zero.
@@ -59,7 +60,8 @@ void ClusterHistory::Member::take(const NodeFacts& facts) {
     return;
   }
   const LoadFacts& now = *facts.load;
-  // A process that has just started counts from zero. Of any other, the first report only says where its counters are.
+  // The counters of a process that has just started began at zero. For an older process, the first report only gives
+  // the baseline.
   const bool same_process = counters && counters->incarnation == now.incarnation;
   if (same_process || now.uptime_ms <= (kSilentLooksBorne + 1) * kLookPeriod / kMillisecond) {
     const LoadFacts before = same_process ? *counters : LoadFacts();
@@ -118,7 +120,7 @@ void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<No
       missing.insert(node);
     }
   }
-  // The history begins when the first reports have had their time, so that a start does not look like a failure.
+  // Skip the first samples while reports are still missing, so that startup does not look like an outage in the charts.
   if (latest() == nullptr && !missing.empty() && ++early_looks_ <= kSilentLooksBorne + 1) return;
   for (size_t span = 0; span < kSpans.size(); ++span) {
     auto& [closed, open] = resolutions_[span];

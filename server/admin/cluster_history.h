@@ -35,15 +35,15 @@ class ClusterHistory {
   };
   struct Figures {
     double commands_per_s = 0, log_syncs_per_s = 0;
-    double busy_share = 0;                 // Of the range loop. The cluster has that of its busiest node.
+    double busy_share = 0;  // The utilization of the range loop. For the cluster, it is that of the busiest node.
     std::optional<Latency> reads, writes;  // None: there was no such command.
     uint64_t connections = 0, memory_bytes = 0, disk_bytes = 0;
   };
   struct Point {
-    Instant at = 0;  // The time of the point's last look.
+    Instant at = 0;  // The time of the point's last sample.
     Figures cluster;
     std::vector<std::pair<NodeId, Figures>> nodes;
-    std::vector<NodeId> missing;  // The members that were missing in at least one look.
+    std::vector<NodeId> missing;  // The members that were missing in at least one sample.
   };
 
   // `members` has every member with its newest facts, or with none if it is unreachable. A member that is reachable
@@ -51,10 +51,10 @@ class ClusterHistory {
   void record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
               Duration report_interval = kSecond);
   std::vector<Point> points(size_t span) const;  // The oldest comes first. `span` is an index of kSpans.
-  const Point* latest() const;                   // The point of the last look. Null: there is none yet.
+  const Point* latest() const;                   // Returns the newest sample, or null.
 
  private:
-  // What one node has done in some time.
+  // The work of one node in one interval.
   struct Work {
     uint64_t ms = 0, commands = 0, log_syncs = 0, busy_us = 0;
     HistogramView reads, writes;
@@ -65,8 +65,8 @@ class ClusterHistory {
   struct Member {
     std::optional<LoadFacts> counters;  // The newest that the member has reported.
     std::optional<Work> work;           // What it did between its last two reports.
-    size_t silent_looks = 0;            // The looks since `counters` has changed.
-    size_t looks = 0;                   // The looks since the node became known as a member.
+    size_t silent_looks = 0;            // The number of samples since `counters` last changed.
+    size_t looks = 0;                   // The number of samples since the node became known as a member.
     void take(const NodeFacts& facts);
   };
   struct OpenPoint {
@@ -83,7 +83,7 @@ class ClusterHistory {
 
   std::map<NodeId, Member> members_;
   std::array<Resolution, kSpans.size()> resolutions_;
-  size_t early_looks_ = 0;  // The looks before the first point in which a member was missing.
+  size_t early_looks_ = 0;  // The number of samples that were skipped at startup because a member was missing.
 };
 
 }  // namespace cairn::server

@@ -18,7 +18,7 @@ struct EquivalentCommand {
 std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call);
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                                        const EquivalentCommand& command);
-// The same judgement as refuse_by_rules(), for what an answer only leaves out. It notes no denial.
+// The same ACL check as refuse_by_rules(), for filtering items out of a response. It adds nothing to ACL LOG.
 bool rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                  const EquivalentCommand& command);
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call);

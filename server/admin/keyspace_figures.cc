@@ -12,7 +12,7 @@
 namespace cairn::server {
 namespace {
 
-constexpr size_t kKeyspacesInMetrics = 64;  // each has 39 series
+constexpr size_t kKeyspacesInMetrics = 64;  // Limits the size of /metrics: each keyspace adds 39 series.
 
 void add_times(HistogramView& sum, const HistogramView& more) {
   std::ranges::transform(sum.counts, more.counts, sum.counts.begin(), std::plus());

@@ -22,7 +22,7 @@ class LocalJobs {
 
   explicit LocalJobs(const AdminSources& sources) : s_(sources) {}
 
-  // Handlers ask this before they start work that may become a job. None: there is room.
+  // Returns an error if too many jobs are running. Handlers check this before they start work that may become a job.
   std::optional<Problem> refusal() const;
   std::string begin(Job job);           // Returns the job's new id, which no other process of the cluster gives out.
   Job* running(const std::string& id);  // For updates of the progress. Null: the job has ended.
@@ -39,7 +39,7 @@ class LocalJobs {
   uint64_t serial_ = 0;
 };
 
-// Makes the answer 202, which has no other source. It gets the header Location, and `job` unless the body has one.
+// Builds every 202 response of the API. It sets the Location header, and the field `job` unless the body has one.
 AdminReply accepted_reply(nlohmann::json body, const std::string& job);
 
 // Returns the query parameter `wait` in nanoseconds, or `otherwise` if it is absent.

@@ -29,8 +29,8 @@ bool has_left(const PeerView& peer) {
 
 }  // namespace
 
-// The kernel is asked on the admin thread, the node on its own. The next look is due after this one, however long the
-// node is loading its data.
+// Host statistics are read on the admin thread, and the node's on the range loop. The next sample is scheduled only
+// after this one, so none pile up while the node loads its data.
 void MemberStatusHistory::start() {
   s_.admin_executor->run_after(kPeriod, [weak = weak_from_this()] {
     const auto self = weak.lock();

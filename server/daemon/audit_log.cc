@@ -14,7 +14,7 @@
 namespace cairn::server {
 namespace {
 
-// A pipe that nobody reads must not hold the node.
+// The file is non-blocking, because it may be a pipe that nobody reads.
 Result<int> open_audit_file(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK, 0600);
   if (fd >= 0) return fd;
@@ -22,7 +22,8 @@ Result<int> open_audit_file(const std::string& path) {
                fmt::format("audit.file {} cannot be opened: {}", path, std::generic_category().message(errno))};
 }
 
-// Each connection of a client has another port. The admin API names none.
+// Strips the port, so that events from different connections of one client compare equal. Addresses from the admin API
+// have no port.
 std::string_view without_port(std::string_view address) {
   const size_t colon = address.rfind(':');
   const bool has_port = colon != std::string_view::npos && (address.find(':') == colon || address.starts_with('['));
@@ -36,7 +37,7 @@ Result<void> AuditLog::start(const std::string& path) {
   CAIRN_TRY(fd_, open_audit_file(path));
   thread_ = std::jthread([this](const std::stop_token& stop) {
     pthread_setname_np(pthread_self(), "cairn-audit");
-    sigset_t signals;  // The reader of a pipe may go.
+    sigset_t signals;  // Block SIGPIPE, because the reader of a pipe may exit.
     sigemptyset(&signals);
     sigaddset(&signals, SIGPIPE);
     pthread_sigmask(SIG_BLOCK, &signals, nullptr);

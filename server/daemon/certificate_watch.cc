@@ -68,7 +68,8 @@ void CertificateWatch::note_trial(NodeId id, const Result<TlsTrial>& trial) {
 
 TlsFindings CertificateWatch::findings() const {
   TlsFindings found{.of_clients = for_clients_};
-  if (tls_.has_expired(TlsUse::kPeer)) return found;  // That explains all refusals, and has a message of its own.
+  // This node's own expired certificate explains all refusals, and is reported separately.
+  if (tls_.has_expired(TlsUse::kPeer)) return found;
   for (const auto& [id, peer] : peers_) {
     if (peer.refusal.empty()) continue;
     auto& list = peer.expired ? found.of_expired_peers : found.of_peers;

@@ -12,14 +12,16 @@ namespace {
 
 constexpr unsigned kLowestPort = 1024, kPorts = 65536 - kLowestPort;
 constexpr unsigned kPortsTried = 32;
-constexpr unsigned kPortStep = 211;  // It leads past the ports of adjacent nodes, and to no round numbers.
+// The step between candidate ports. It avoids the ports of adjacent nodes, and round numbers.
+constexpr unsigned kPortStep = 211;
 
 uint16_t port_number(const std::string& address) { return split_address(address).second; }
 std::string with_port(const std::string& address, uint16_t port) {
   return fmt::format("{}:{}", address.substr(0, address.rfind(':')), port);
 }
 
-// A member on the same host may be down, and must find its ports free when it starts. A lost one never does.
+// Whether another member has recorded this address. That member may be down, and must find its port free when it
+// restarts. Nodes that were declared lost do not count.
 bool is_of_neighbour(const Directory& directory, NodeId self, const std::string& address) {
   return std::ranges::any_of(directory.nodes(), [&](const auto& member) {
     const NodeRecord& node = member.second;
@@ -89,7 +91,7 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
     return none(LogLevel::kWarn, "it cannot tell whether " + advertise_ + " leads to its other ports too");
 
   std::vector<uint16_t> ports = derived_ports();
-  // Clients remember the port of its last life, unless its client port has changed too.
+  // Prefer the port from before the restart, which clients have cached.
   if (const auto own = directory.nodes().find(self); own != directory.nodes().end())
     std::ranges::stable_partition(ports,
                                   [&](uint16_t port) { return port == port_number(own->second.cluster_address); });

@@ -55,7 +55,8 @@ std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, con
         std::tuple(TlsUse::kAdmin, "admin.advertise", config.admin_advertise)}) {
     const auto context = tls.context(use);
     if (!context || address.empty()) continue;
-    if (!context->is_for_servers() && std::string_view(key) != "client.internal_advertise") {  // It is said once.
+    // Avoid a duplicate warning.
+    if (!context->is_for_servers() && std::string_view(key) != "client.internal_advertise") {
       doubts.push_back(
           fmt::format("the certificate in {} is not made for servers: clients of the {} port will refuse it",
                       context->files().cert.path, name_of(use)));

@@ -1,4 +1,4 @@
-// What a node proves itself with, as the configuration and the files of certificates have it now.
+// The node's current peer secrets and TLS certificates, kept in step with the configuration and the certificate files.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// How far a node is that reads its log after a start.
+// The progress of a node that replays its log at startup.
 #pragma once
 
 #include <cstdint>

@@ -7,9 +7,11 @@
 
 namespace cairn::server {
 namespace {
-// Huge pages round what each thread and each size of allocation takes up to 2 MiB. A smaller budget cannot afford that.
+// Huge pages are used only with at least this memory budget, because they round each thread's and each size class's
+// memory up to 2 MiB.
 constexpr uint64_t kBudgetForHugePages = 512U << 20;
-// A few freed copies of a long string can lie around between two ticks. A smaller budget cannot afford that.
+// Below this memory budget, large allocations are returned to the kernel at once. Otherwise several freed large values
+// could stay resident between two ticks.
 constexpr uint64_t kBudgetForFreedValues = 512U << 20;
 constexpr uint64_t kUnusedWorthAPurge = 2U << 20;
 }  // namespace

@@ -35,7 +35,7 @@ Result<acl::UserTable> table_of_user_file(std::string_view bytes) {
   return table;
 }
 
-// That a role exists closes the admin API too.
+// Returns a user table that lets nobody in. It has a user with a role, so that the admin API demands a login too.
 Users::Table closed_user_table() {
   acl::UserTable table;
   table.next_version();

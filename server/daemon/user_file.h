@@ -17,7 +17,7 @@ class UserFile {
  public:
   explicit UserFile(const std::string& data_dir) : dir_(data_dir), path_(data_dir + "/USERS") {}
 
-  // Null: there is no file. For a damaged one it logs the cause, and gives a table that lets nobody in.
+  // Null: there is no file. For a corrupt one it logs the cause, and gives a table that lets nobody in.
   Users::Table load();
   void save(Users::Table table);
 

@@ -24,7 +24,7 @@ const std::string kFull = error_reply(kTooManyClients);
 
 void set_keepalive(int socket, Duration silence) {
   if (silence == 0) return;
-  // Three probes in the time of one silence, as Redis does.
+  // As in Redis, three keepalive probes are spread over one more idle period.
   const int on = 1, idle = std::max<int>(1, static_cast<int>(silence / kSecond)), interval = std::max(1, idle / 3),
             probes = 3;
   ::setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
@@ -73,7 +73,7 @@ Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool
   const ssize_t got = ::recv(fd, space.data(), space.size(), MSG_DONTWAIT);
   if (got == 0) return {0, Next::kEnd};
   if (got < 0) return {0, errno == EINTR ? Next::kMore : errno == EAGAIN ? Next::kNothing : Next::kFailed};
-  // Less than there was room for: the kernel has no more, and reports what comes later.
+  // A short read means that the socket is drained, and epoll will report new data.
   const auto bytes = static_cast<size_t>(got);
   return {bytes, bytes < space.size() && !hangup ? Next::kNothing : Next::kMore};
 }

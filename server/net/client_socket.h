@@ -22,7 +22,7 @@ void refuse_client(int fd, TlsStream* tls);
 Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup);
 
 struct SendResult {
-  uint64_t bytes = 0;  // The kernel has taken so many bytes from the front of the output.
+  uint64_t bytes = 0;  // The kernel has taken this many bytes from the front of the output.
   Sent sent = Sent::kAll;
   bool complete = false;  // They were all that the output held when the send began.
 };
@@ -38,7 +38,8 @@ class ClientSocket {
   // the sending. Then `output` keeps all its bytes, and the owner removes them when the SocketSet reports the result.
   // The owner starts no other send before that report, except a last one before it closes the socket.
   virtual std::optional<SendResult> send(OutputBuffer& output) = 0;
-  // Asks for the result of the send that is under way as soon as there is one. A complete send wakes nobody otherwise.
+  // Asks for the result of the send that is in progress as soon as there is one. A complete send wakes nobody
+  // otherwise.
   virtual void await_send() {}
   // Tells the client that nothing more comes. From now on receive() does not decrypt, and is only good for discarding.
   virtual void end_output() = 0;

@@ -16,13 +16,13 @@ using boost::asio::ip::tcp;
 using ErrorCodeT = boost::system::error_code;
 
 namespace {
-constexpr int kReadsAtOnce = 16;  // of one connection, before others come
+constexpr int kReadsAtOnce = 16;  // The limit of consecutive reads from one connection, for fairness.
 }  // namespace
 
 struct LoadingServer::Connection {
   Connection(int descriptor, uint64_t id, CommandSink& sink, const SessionOptions& options)
       : fd(descriptor), session(id, sink, options) {}
-  int fd;  // -1: closed, or given away
+  int fd;  // -1 after the socket is closed or handed over.
   LoadingSession session;
   std::unique_ptr<TlsStream> tls;
   std::string certificate_name;
@@ -86,7 +86,7 @@ Result<void> LoadingServer::start(int listening) {
 std::vector<LoadedClient> LoadingServer::stop() {
   if (!thread_.joinable()) return {};
   if (options_.tls_acceptor != nullptr) options_.tls_acceptor->on_accepted({});
-  // A client that was accepted on the way is added before the end.
+  // The shutdown is posted, so that connections which were just accepted are registered first.
   loop_.post([this] {
     ErrorCodeT ignored;
     acceptor_.close(ignored);
@@ -191,7 +191,8 @@ void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
     if (reads == kReadsAtOnce) return loop_.post([this, connection] { serve(connection); });
     std::array<char, 16 * 1024> space;
     const Received got = receive_from_client(connection->fd, connection->tls.get(), space, true);
-    if (got.next == Received::Next::kEnd && !output.empty()) return;  // it waits for its replies
+    // The client has half-closed, and still waits for its replies.
+    if (got.next == Received::Next::kEnd && !output.empty()) return;
     if (got.next == Received::Next::kEnd || got.next == Received::Next::kFailed) return close(*connection);
     connection->readable = got.next == Received::Next::kMore;
     if (got.bytes > 0) session.on_input({space.data(), got.bytes});

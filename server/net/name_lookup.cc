@@ -11,14 +11,14 @@ namespace cairn::server {
 
 struct NameLookup::Names {
   struct Name {
-    bool asking = false;  // at most one thread waits for a name
+    bool asking = false;  // A thread is resolving this name. There is at most one for each name.
     std::optional<Endpoints> last;
     std::vector<Done> waiting;
   };
   EventLoop& loop;
   Resolver resolver;
-  std::map<std::string, Name> known;  // as many as the cluster has members
-  std::mutex mutex;                   // of `open`: a thread posts to the loop only while it is there
+  std::map<std::string, Name> known;  // Needs no limit, because it has only the addresses of members.
+  std::mutex mutex;                   // Guards `open`, so that no resolver thread posts to a destroyed loop.
   bool open = true;
 };
 

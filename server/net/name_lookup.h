@@ -22,7 +22,7 @@ class NameLookup {
   static constexpr Duration kPatience = 200 * kMillisecond;
 
   explicit NameLookup(EventLoop& loop, Resolver resolver = {});
-  ~NameLookup();  // Forgets the lookups that are under way.
+  ~NameLookup();  // Forgets the lookups that are in progress.
 
   // `address`: "HOST:PORT". `done` runs within this call if HOST is a number, else later on the loop.
   void find(const std::string& address, Done done);

@@ -19,7 +19,7 @@ struct Address {
   std::string interface, host;
 };
 
-// Of one family, beyond loopback, and not those that only hold on one link.
+// Returns this machine's addresses of one family, without loopback and link-local ones.
 std::vector<Address> addresses(const ifaddrs* list, int family) {
   std::vector<Address> found;
   for (const ifaddrs* item = list; item != nullptr; item = item->ifa_next) {

@@ -18,14 +18,14 @@ struct PeerTransport::Call {
   PeerSocket socket;
   asio::steady_timer deadline;
   Endpoints endpoints;
-  size_t attempt = 0;  // as Outgoing's
+  size_t attempt = 0;  // The index of the peer secret that is being tried.
   std::string address, secret, nonce, request, buffer;
   CallDone done;
-  std::shared_ptr<const TlsContext> on_trial;  // not null: the call is one of try_tls()
+  std::shared_ptr<const TlsContext> on_trial;  // Set only by try_tls().
   bool peer_expired = false;                   // See TlsTrial.
-  NodeId member;                               // not 0: the call is one of call_admin()
-  Instant answer_by = 0;                       // of such a call
-  bool in_doubt = false;                       // Such a call's request has left, and no answer has come yet.
+  NodeId member;                               // The node that must answer. Set only by call_admin().
+  Instant answer_by = 0;                       // The deadline of an admin call.
+  bool in_doubt = false;                       // An admin request was sent and has no answer yet, so it may have run.
   void finish(Result<std::string> result) {
     if (!result && in_doubt) result = Error{ErrorCode::kOutcomeUnknown, result.error().message};
     deadline.cancel();
@@ -85,7 +85,7 @@ void PeerTransport::try_tls(const std::string& address, std::function<void(const
 void PeerTransport::begin(const std::shared_ptr<Call>& call) {
   Call::limit(call, kHandshakeLimit);
   names_.find(call->address, [this, call](const Result<Endpoints>& endpoints) {
-    if (!call->done) return;  // too late
+    if (!call->done) return;  // The call has timed out.
     if (!endpoints) return loop_.post([call, error = endpoints.error()] { call->finish(error); });
     call->endpoints = *endpoints;
     connect(call);
@@ -103,7 +103,7 @@ void PeerTransport::connect(const std::shared_ptr<Call>& call) {
 }
 
 void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
-  if (!call->done) return;  // too late
+  if (!call->done) return;  // The call has timed out.
   if (++call->attempt < secrets_.all().size()) return connect(call);
   call->finish(Error{ErrorCode::kUnavailable, call->address + ": hung up: another peer.secret?"});
 }
@@ -155,7 +155,7 @@ void PeerTransport::read_welcome(const std::shared_ptr<Call>& call) {
 }
 
 void PeerTransport::send_admin_request(const std::shared_ptr<Call>& call, const PeerWelcome& welcome) {
-  if (!call->done) return;  // too late
+  if (!call->done) return;  // The call has timed out.
   if (welcome.from.node != call->member) {
     const char* why = welcome.from.node.value == 0 ? ": the node there is still starting" : ": another node is there";
     return call->finish(Error{ErrorCode::kUnavailable, call->address + why});

@@ -1,4 +1,4 @@
-// Which refused connections are worth a log line: whoever is refused tries again at once, and for ever.
+// Rate-limits the log lines about refused connections, because a refused peer retries at once and indefinitely.
 #pragma once
 
 #include <map>
@@ -14,7 +14,7 @@ namespace cairn::server {
 class Refusals {
  public:
   static constexpr Duration kPause = 60 * kSecond;
-  // So many pairs of host and reason are remembered. All further pairs share one rate limit for their log lines.
+  // This many pairs of host and reason are remembered. All further pairs share one rate limit for their log lines.
   static constexpr size_t kKnownMax = 1000;
 
   // Notes that `host` was refused for `reason`. If a log line is due, it returns the number of such refusals since the

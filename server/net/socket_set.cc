@@ -13,7 +13,7 @@ namespace cairn::server {
 
 namespace {
 
-// Returns the output, or its front, for a socket thread. The work has a limit, however much the output holds.
+// Copies the output, or its first part, for a socket thread. The cost is bounded, however large the output is.
 OutputBuffer copy_for_send(OutputBuffer& output) {
   constexpr size_t kSmallBytes = 16 * 1024, kCopiedBytesMax = 1024 * 1024, kSharedPiecesMax = 64;
   if (output.size() > kSmallBytes) output.set_aside();  // A large tail becomes a segment, which a copy shares.
@@ -105,7 +105,8 @@ class SocketSet::RemoteSocket final : public ClientSocket {
     next.what.emplace<What>(std::move(what));
   }
 
-  // Credit goes back in large pieces. A thread without credit gets some at the latest when input_ is empty.
+  // Allows the socket thread to read `bytes` more. This flow control credit is returned in batches, at the latest when
+  // input_ is empty.
   void return_credit(size_t bytes) {
     unreturned_credit_ += bytes;
     if (unreturned_credit_ >= SocketThread::kReadAhead / 2)
@@ -117,7 +118,7 @@ class SocketSet::RemoteSocket final : public ClientSocket {
   const uint64_t token_;
   const bool has_tls_;
   std::string input_;
-  size_t input_taken_ = 0;                   // receive() has returned so many bytes from the front of input_.
+  size_t input_taken_ = 0;                   // receive() has returned this many bytes from the front of input_.
   std::optional<Received::Next> input_end_;  // kEnd or kFailed follows input_.
   size_t unreturned_credit_ = 0;
   uint64_t sent_ = 0;  // All bytes that the thread has reported as sent.
@@ -187,7 +188,8 @@ std::vector<SocketSet::ThreadLoad> SocketSet::thread_loads() const {
   return loads;
 }
 
-// The sends of the other threads are settled first, so that a command such as CLIENT LIST sees no output that has left.
+// Takes the completed sends of all threads first, so that a command such as CLIENT LIST does not count output that was
+// already sent.
 void SocketSet::collect(Worker& worker) {
   (void)collect_sent();
   worker.thread->reports().take(reports_);

@@ -23,7 +23,7 @@ class SocketSet {
   using SentHandler = std::function<void(uint64_t token, const SendResult&)>;
   struct ThreadLoad {
     size_t connections = 0;
-    Duration busy = 0;  // The thread's processor time since its start.
+    Duration busy = 0;  // The thread's CPU time since its start.
   };
 
   SocketSet(EventLoop& loop, Readiness::Handler on_ready, SentHandler on_sent);

@@ -61,7 +61,7 @@ void SocketThread::run() {
   std::vector<SocketRequest> requests;
   for (bool last_turn = false; !last_turn;) {
     read_epoll(epoll_, readable_.empty(), events);
-    last_turn = stopping_;  // It is read before the requests, so none of them is left behind.
+    last_turn = stopping_;  // Read the flag before the requests, so that none is missed at shutdown.
     requests_.take(requests);
     // Reads come first, so that the range loop evaluates commands while this thread sends.
     for (const Readiness::Event& event : events) ready(event);

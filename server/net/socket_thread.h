@@ -23,7 +23,7 @@ struct SocketRequest {
   };
   struct Send {
     OutputBuffer output;    // A copy of the session's output. It shares the large segments.
-    uint64_t position = 0;  // So many bytes of the connection came before `output`.
+    uint64_t position = 0;  // The offset of `output` in the connection's byte stream.
     bool partial = false;   // `output` is only the front of the session's output.
   };
   struct AwaitSend {};
@@ -58,7 +58,8 @@ struct SocketReport {
 // Thread safety: the public functions are for the range loop.
 class SocketThread {
  public:
-  static constexpr size_t kReadAhead = 64 * 1024;  // The credit of a new socket.
+  // The initial flow control credit of a socket: how many bytes the thread may read ahead of the range loop.
+  static constexpr size_t kReadAhead = 64 * 1024;
   // An Input costs its bytes and this much credit more, which limits the number of tiny ones.
   static constexpr size_t kInputOverhead = sizeof(SocketReport);
 
@@ -71,7 +72,7 @@ class SocketThread {
   Result<void> start(size_t number);  // `number` goes into the thread's name.
   void submit(std::vector<SocketRequest>& requests);
   Mailbox<SocketReport>& reports() { return reports_; }
-  Duration busy_time() const;  // The thread never spins, so this is its processor time.
+  Duration busy_time() const;  // The thread never spins, so this is its CPU time.
 
  private:
   struct Entry {

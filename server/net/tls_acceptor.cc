@@ -40,7 +40,7 @@ class TlsAcceptor::Inside {
     });
   }
 
-  // Until somebody takes them, clients wait in the kernel's queue.
+  // Accepting starts only when a consumer has registered here. Until then clients wait in the listen backlog.
   void on_accepted(std::function<void()> wake) {
     const std::lock_guard lock(mutex_);
     wake_ = std::move(wake);
@@ -79,13 +79,14 @@ class TlsAcceptor::Inside {
   void accept_next() {
     acceptor_.async_accept([this](const Error& error, tcp::socket socket) {
       if (!acceptor_.is_open()) return;
-      if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });  // no descriptors
+      // The process is probably out of file descriptors.
+      if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });
       begin(std::move(socket), PortKind::kClients, false);
       accept_next();
     });
   }
 
-  // A connection that says nothing costs only its descriptor.
+  // TLS state is allocated only when the first byte arrives, so an idle connection costs only its descriptor.
   void begin(tcp::socket socket, PortKind port, bool may_be_plain) {
     const auto shake = std::make_shared<Shake>(std::move(socket));
     shake->host = remote_host(shake->socket.next());
@@ -130,7 +131,8 @@ class TlsAcceptor::Inside {
     Error ignored;
     std::array<char, 4096> command{};
     socket.non_blocking(true, ignored);
-    socket.read_some(boost::asio::buffer(command), ignored);  // Unread bytes would make the end a reset.
+    // Closing a socket with unread bytes would send a TCP reset.
+    socket.read_some(boost::asio::buffer(command), ignored);
     socket.write_some(boost::asio::buffer(std::string_view("-ERR this port takes only connections with TLS\r\n")),
                       ignored);
   }
@@ -179,7 +181,7 @@ class TlsAcceptor::Inside {
   const NodeTls::Log log_;
   HandshakeLoop worker_{"cairn-tls"};
   tcp::acceptor acceptor_{worker_.loop().context()};
-  std::map<uint64_t, ShakePointer> shaking_;  // the oldest first
+  std::map<uint64_t, ShakePointer> shaking_;  // The handshakes in progress, oldest first.
   uint64_t begun_ = 0;
   Refusals refusals_;
   std::mutex mutex_;

@@ -21,7 +21,7 @@ Footprint disk_footprint(const Node& node) {
   return f;
 }
 
-// The budget has measured at the last tick. What changes with every command is measured anew.
+// Most figures come from the memory budget's last tick. Those that change with every command are measured now.
 Footprint footprint(const Node& node) {
   using enum MemoryConsumer;
   Footprint f = disk_footprint(node);

@@ -19,7 +19,7 @@
 
 namespace cairn::server {
 namespace {
-// What the leader of the system range has acknowledged reaches a healthy follower.
+// How long to wait for a committed change of the system range to be applied on this node.
 constexpr Duration kSeenHere = 3 * kSecond;
 constexpr Duration kRulesAwaited = 3 * kSecond;
 }  // namespace
@@ -181,7 +181,8 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
                                  [this, record, done = std::move(done)](std::string_view reply) mutable {
                                    if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
                                    if (loop_.stopped()) return done("-INDETERMINATE the node is shutting down");
-                                   // The next question to this node shall see it.
+                                   // Answer only when the change is applied here, so that the caller's next request
+                                   // sees it.
                                    loop_.poll_until(
                                        now() + kSeenHere, [this, record] { return directory().keyspace() == record; },
                                        [done = std::move(done)] { done(""); });
@@ -190,12 +191,13 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
   if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
-  // A second decommission has the id of the cancelled one. No node may still give the old result after this answer.
+  // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
+  // the old result.
   const bool reuses_id =
       request.kind == Request::Kind::kDecommission && job_history_.find(decommission_id(request.node));
   data_plane_.system_rows().request(
       request, [this, request, reuses_id, done = std::move(done)](std::string_view reply) {
-        // A leader of an older build takes a cancellation for the move of a busy range.
+        // An older leader mistakes a cancellation for a move of a busy range. Only the text of its refusal shows that.
         if (request.serial != 0 && reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, request.range.value)))
           return done(reply_of(
               Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"}));

@@ -117,9 +117,10 @@ class NodeAdmin : NodePart {
   std::vector<RangeId> local_ranges() const;
   std::optional<RangeStatus> replica(RangeId range) const;  // None: this node has no replica of the range.
   TabletFacts tablet(RangeId range) const;                  // Requires: this node has a replica of the range.
-  // The state of each replica of a convergent range, as this node sees it.
+  // The state of each replica of an eventually consistent range, as this node sees it.
   std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
-  std::optional<uint64_t> digest(RangeId range) const;  // The Merkle root of the local replica of a convergent range.
+  std::optional<uint64_t> digest(
+      RangeId range) const;  // The Merkle root of the local replica of an eventually consistent range.
   DataPlaneFacts data_plane_facts() const;
   std::optional<ReplicaReport> own_report(RangeId range) const;  // See ReplicaReports::own().
   void gather_reports(RangeId range, std::function<void(RangeReport)> done);
@@ -174,8 +175,8 @@ class NodeAdmin : NodePart {
   // flush() and compact() require a replica of the range on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);
-  bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is under way
-  bool cancel_scrub();                                   // false: none is under way
+  bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is in progress
+  bool cancel_scrub();                                   // false: none is in progress
 
  private:
   const Node& node_;

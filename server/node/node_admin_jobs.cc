@@ -1,4 +1,4 @@
-// The part of NodeAdmin that tells what is under way and what to do next.
+// The part of NodeAdmin that lists and cancels jobs, and gives advice to the operator.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -49,7 +49,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
   const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
     if (catalog.queued && serial == catalog.last_serial + 1) {
-      // The serial is used up, so that no flush takes a later job for its backup.
+      // Consume the serial number, so that a waiting flush does not mistake a later job for its backup.
       const BackupOrder order{.store = catalog.queued->store};
       catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, std::string(kCancelledReason)});
       forget_old_jobs(catalog, now_ms);

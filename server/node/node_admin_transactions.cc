@@ -8,7 +8,7 @@
 namespace cairn::server {
 namespace {
 
-// Only where this node leads, so that the cluster counts each record once.
+// Visits the transaction records of the ranges that this node leads, so that the cluster counts each record once.
 void each_led_record(const DataPlane& data_plane,
                      const std::function<void(const std::string&, const Intents::Record&)>& visit) {
   for (const auto& [range, replica] : data_plane.replicas()) {

@@ -11,14 +11,15 @@
 
 namespace cairn::server {
 namespace {
-// Of frames that a peer has not taken: above it the next command of that peer waits.
+// While more than this many bytes are queued for a peer, its further commands are deferred.
 constexpr uint64_t kReplyQueueMax = 32u << 20;
 constexpr Duration kReplyQueueLook = kMillisecond;
 constexpr Duration kLongReplyLook = kMillisecond;
-constexpr uint64_t kAnsweredBetweenLooks = 256U << 10U;  // Within a bundle, the queue is looked at after so many bytes.
+// Within a bundle, the send queue is checked again after this many bytes of replies.
+constexpr uint64_t kAnsweredBetweenLooks = 256U << 10U;
 constexpr size_t kToldMax = 10'000;
 constexpr size_t kSpareArgumentsMax = 1024;
-// A peer that cannot read pieces drops the connection at a longer frame, and asks again.
+// The largest reply for an older peer that cannot read fragments. A longer frame would make it disconnect and retry.
 constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
 constexpr std::string_view kReplyTooLongForPeer =
     "-ERR the command was run, but its reply takes more than 83886080 bytes, which this node, of an older version than "
@@ -70,7 +71,8 @@ void ForwardedCommandServer::defer(const PeerIdentity& from, SharedBytes bytes) 
   });
 }
 
-// Its node tries again; what that connection sent after it comes back too (target.sequence = its session).
+// Refuses a forwarded command, which its origin will retry. Later commands of the same connection are refused too, to
+// keep their order.
 void ForwardedCommandServer::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
   refused_.refuse(target, range);
   if (target.trace != 0) loop_.traces().add_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
@@ -91,7 +93,8 @@ void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedB
       return command && command->session == frame->session;
     });
   } else {
-    deferred->second.emplace_back(from, bytes);  // again behind the commands in front of it
+    // Repeat the withdrawal after the deferred commands, so that it covers them too.
+    deferred->second.emplace_back(from, bytes);
   }
 }
 
@@ -147,16 +150,16 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
                       refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
 }
 
-// After a standstill, the WithdrawFrame of a write may lie unread behind it. So the write is refused, and its origin
-// sends it again only if the client still waits.
+// After this process has stalled, a WithdrawFrame for the write may still be unread in the socket. So the write is
+// refused, and its origin sends it again only if the client still waits.
 bool ForwardedCommandServer::may_be_abandoned(const CommandCall& call) {
   if (call.spec == nullptr || (call.spec->flags & kWrite) == 0) return false;
   (void)standstill_.look(loop_.now());
   return standstill_.has_backlog();
 }
 
-// A replica that has started behind the commit that an origin knows cannot tell it what became of its writes. An
-// origin without a replica learns of commits only here.
+// Sends the leader's term and commit index to a forwarding node, which has no other source if it lacks a replica. It
+// needs a recent index, because a replica whose log starts after that index cannot resolve its in-doubt writes.
 void ForwardedCommandServer::tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known) {
   const consensus::ReplicatedLog& core = leader.core();
   const LogIndex commit = core.commit_index();
@@ -191,7 +194,7 @@ void ForwardedCommandServer::still_queued(const ReplyTarget& target) {
   if (relay_.takes_pieces(target.node)) send_note(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
 }
 
-// What the connections have room for now, and the rest as they take it.
+// Sends as many fragments of large replies as the send queues allow, and sets a timer for the rest.
 void ForwardedCommandServer::send_long_replies() {
   long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.hop_back(to), Channel::kLarge); },
                           [this](NodeId to, std::string frame) {

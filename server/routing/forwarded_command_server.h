@@ -59,7 +59,7 @@ class ForwardedCommandServer : DataPlanePart {
   std::vector<std::string_view> spare_argv_;
   ReceivedScriptTexts texts_;
   MemoryReservation texts_memory_;
-  uint64_t answered_bytes_ = 0;  // It only grows.
+  uint64_t answered_bytes_ = 0;  // The total size of all replies so far.
   bool deferred_armed_ = false, long_replies_armed_ = false;
 };
 

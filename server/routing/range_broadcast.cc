@@ -12,12 +12,12 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kPagesInFlight = 16;  // of one question
+constexpr size_t kPagesInFlight = 16;  // The limit for one broadcast.
 constexpr std::string_view kAbandoned = "-ERR the connection is closed\r\n";
 constexpr std::string_view kFlushedInPart =
     "-INDETERMINATE ranges have split or merged meanwhile, and only some keys are deleted; repeat the command\r\n";
 
-// A write has run on these rows, and must not run on them a second time.
+// The key intervals in which a broadcast write has already run, so that a retry after a split or merge skips them.
 class WrittenRows {
  public:
   enum class Share : uint8_t { kNone, kPart, kAll };
@@ -35,10 +35,11 @@ class WrittenRows {
   }
 
  private:
-  std::map<std::string, std::string> by_end_;  // -> start
+  std::map<std::string, std::string> by_end_;  // Maps the end of each interval to its start.
 };
 
-// Each round asks the ranges as they are known then.
+// Runs one broadcast. Each round sends the command to the currently known ranges; another follows if one has split or
+// merged.
 class Rounds : public std::enable_shared_from_this<Rounds> {
  public:
   Rounds(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question)
@@ -64,7 +65,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
  private:
   struct Chain {
     RangeBroadcast::Part part;
-    Instant ask_until = kNever;  // while its range changes
+    Instant ask_until = kNever;  // The deadline for retrying a page whose range is splitting or merging.
   };
   using ChainPointer = std::shared_ptr<Chain>;
 
@@ -103,7 +104,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     });
   }
 
-  // Pages need no place among the commands of the connection: it sends nothing more before it has the reply.
+  // Page requests need no ordering with the connection's other commands, because it runs none until it has the reply.
   void send_page() {
     CAIRN_ASSERT_MSG(!chains_.empty() && pages_open_ < kPagesInFlight, "a page leaves only if there is room for it");
     const ChainPointer chain = std::move(chains_.front());
@@ -121,7 +122,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   void take_page(const ChainPointer& chain, std::string_view reply) {
     --pages_open_;
     send_page_later();
-    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
+    // The range has split or merged, and the local range map is outdated.
+    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;
     chain->ask_until = changed ? std::min(chain->ask_until, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < chain->ask_until)
       return void(loop_.run_after(kRangesChangePause, [self = shared_from_this(), chain] { self->queue(chain); }));
@@ -151,7 +153,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     }
   }
 
-  // Ranges may change for any time. The question ends only if this node has not learned of any change for long.
+  // Ranges may keep changing for any length of time. The broadcast fails only if the local range map has not changed
+  // for a long time.
   bool learns_of_changes() {
     const auto spans = ranges_.map().spans(keyspace_);
     if (ask_until_ == kNever || !std::ranges::equal(spans, known_spans_)) {
@@ -165,7 +168,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     CAIRN_ASSERT_MSG(open_ > 0, "each part of a round ends once");
     if (--open_ > 0) return;
     if (error_.empty()) return question_.done(replies_, {});
-    if (range_router_.deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);  // nothing is in doubt
+    // The keyspace is gone, so partial effects do not matter.
+    if (range_router_.deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);
     if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || !learns_of_changes() ||
         !range_router_.awaited(question_.call.target))
       return question_.done(replies_,
@@ -180,17 +184,17 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   const KeyspaceId keyspace_ = question_.call.place.keyspace;
   const bool writes_ = (question_.call.spec->flags & kWrite) != 0 && !question_.repeatable;
   Instant deadline_ = question_.deadline;
-  Instant ask_until_ = kNever;  // After this time a change of the ranges ends the question.
+  Instant ask_until_ = kNever;  // After this time, a reply that a range has changed fails the broadcast.
   std::vector<sharding::RangeMap::Span> known_spans_;
   bool changed_data_ = false;
-  size_t open_ = 0;  // answers and chains of this round
+  size_t open_ = 0;  // The unfinished requests and chains of pages in this round.
   std::vector<std::string> replies_;
   std::string error_;
   WrittenRows written_;
-  std::deque<ChainPointer> chains_;  // whose next page is to be sent
+  std::deque<ChainPointer> chains_;  // The chains whose next page is ready to be requested.
   size_t pages_open_ = 0;
   bool page_due_ = false;
-  bool paged_ = false;  // Pages have been taken, so there is no other round.
+  bool paged_ = false;  // Some pages were consumed, so the broadcast cannot start over.
 };
 }  // namespace
 

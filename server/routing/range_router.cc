@@ -17,7 +17,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kStallMin = 5 * kSecond;  // a disk may take a moment, however short cluster.wait_for_leader is
+// The minimum time without a commit before a replica counts as stalled, however short cluster.wait_for_leader is.
+constexpr Duration kStallMin = 5 * kSecond;
 constexpr size_t kSpareReplyMax = 64U << 10U;
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 
@@ -41,7 +42,7 @@ RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRa
         ask(call, range, std::move(done), deadline);
       }) {}
 
-// ---- the way to a range ----
+// ---- routing commands ----
 
 bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
@@ -125,9 +126,11 @@ void RangeRouter::ask_leader(const CommandSpec& spec, RangeId range, ReplyDone d
 void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   using Kind = ReplyAddress::Kind;
   const ReplyTarget& target = call.target;
-  if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;  // whoever leads next finds these keys
+  // The next leader finds these keys itself.
+  if (call.spec == &kExpireDueCommand || call.spec == &kWakeCommand) return;
   if (target.kind == Kind::kPeer) {
-    // A leader that logs a change of its range hands commands back too. Their origin must not take it for missing.
+    // A leader also returns commands while it logs a split or a similar change. It names itself, so that the origin
+    // does not conclude that the range has no leader.
     if (is_elected(range)) return refuse(target, range, node_.identity.node);
     return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   }
@@ -137,7 +140,8 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
 }
 
 void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) {
-  if (call.spec == &kEvictCommand) return deliver(call.target, kCallbackLost);  // The next leader weighs the range.
+  // The next leader measures the range and evicts anew.
+  if (call.spec == &kEvictCommand) return deliver(call.target, kCallbackLost);
   if (awaited(call.target))
     forwarding_.add_doubted(stream_of(call.target), range, call, doubt, std::move(reply), redispatch_by_);
 }
@@ -220,7 +224,8 @@ NodeId RangeRouter::leader_of(RangeId range) {
   const NodeId hint = last_leader(range);
   if (replica != nullptr && !replica->blank()) {
     const NodeId leader = replica->core().leader();
-    if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};  // itself: it accepts none yet
+    // If this node is the leader, it does not accept commands yet.
+    if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};
     // Others may still follow a leader that this node is cut off from.
     const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && takes_commands(node); };
     if (cut_off(hint)) return hint;
@@ -279,12 +284,12 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
   if (!now) return {Destination::Kind::kUnknown};
   if (has_split(command.place()))
     return {command.spec() == &kAttemptCommand ? Destination::Kind::kReshaped : Destination::Kind::kSplit, *now};
-  // The ticket of an attempt names a term and an index of its range.
+  // A transaction attempt is tied to a term and log index of its range, so it cannot follow its key to another range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;
   return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, *now};
 }
 
-// ---- the way back ----
+// ---- delivering replies ----
 
 MemoryBudget& RangeRouter::memory_budget() const { return *node_.memory; }
 
@@ -358,14 +363,15 @@ void RangeRouter::replica_removed(RangeId range) {
   follower_reads_.applied(range);
 }
 
-// Its clients must not get elements that nobody can bring to them.
+// Cancels the blocking commands of the peer's clients. Otherwise they would pop elements that cannot be delivered.
 void RangeRouter::peer_lost(NodeId peer) {
   for (const auto& [range, replica] : ranges_.all()) replica->dismiss_waiters(peer);
   forwarding_.peer_lost(peer);
   convergent_.peer_lost(peer);
 }
 
-// What has waited in a stalled replica finds no leader in time either.
+// Commands that have waited in a stalled replica are rerouted with an expired deadline, so that they do not wait a
+// second time.
 void RangeRouter::tick() {
   peer_commands_.tick();
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);

@@ -27,7 +27,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.
   bool execute(const CommandCall& call, RespWriter& reply);
   bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
-  // Returns why a convergent keyspace refuses the command, or nothing. It may choose the consistency of the call.
+  // Returns why an eventually consistent keyspace refuses the command, or nothing. It may choose the consistency of the
+  // call.
   std::string admit_convergent(CommandCall& call);
   // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
   void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
@@ -103,7 +104,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the
   // range.
   bool takes(const Replica* replica, const CommandCall& call);
-  // False: the reply comes later. A client that has closed its connection does not wait for memory.
+  // Runs the call on the local replica, and returns false if the reply comes later. A waiting call of a client that has
+  // closed its connection is withdrawn.
   bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
   bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);

@@ -10,8 +10,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kScanTimeMax = 100 * kMillisecond;  // after it SCAN begins no further page
-constexpr uint64_t kScanBytesMax = 4U << 20;           // of keys: the same
+constexpr Duration kScanTimeMax = 100 * kMillisecond;  // One SCAN call requests no further page after this time.
+constexpr uint64_t kScanBytesMax = 4U << 20;  // One SCAN call requests no further page after this many bytes of keys.
 constexpr std::string_view kCursorLifeSeconds = "3600";
 }  // namespace
 
@@ -56,11 +56,13 @@ bool RangeWalk::hold_reply_without_turn(uint64_t bytes) {
 void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
   CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
   call.target.trace = trace_;
-  // In a convergent keyspace one replica answers a page.
+  // The client's consistency level does not apply in an eventually consistent keyspace, where one replica serves each
+  // page.
   if (place.keyspace == place_.keyspace && !consensus::is_convergent(place.keyspace))
     call.target.consistency = consistency_;
   ask_(call, [this, self = shared_from_this(), next = std::move(next)](std::string_view reply) {
-    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;  // and this node does not know yet
+    // The range has split or merged, and the local range map is outdated.
+    const bool changed = outcome_of(reply) == Outcome::kRangeChanged;
     ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
     reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(error_of_parts(reply, false)) : next(reply);
@@ -94,12 +96,14 @@ void RangeWalk::find_position(uint64_t cursor, ReplyDone next) {
 
 void RangeWalk::filter_by(const ScanOptions& options) {
   pattern_ = options.pattern.value_or("*");
-  if (options.type) type_ = options.type->empty() ? "none" : *options.type;  // an empty one would stand for all
+  // An empty type_ means no filter, so TYPE "" becomes a type that no key has.
+  if (options.type) type_ = options.type->empty() ? "none" : *options.type;
 }
 
 bool RangeWalk::scan_goes_on(uint64_t keys_left, uint64_t bytes) {
   if (keys_left == 0 || bytes >= kScanBytesMax) return false;
-  scan_until_ = std::min(scan_until_, loop_.now() + kScanTimeMax);  // most have enough with their first page
+  // The time limit starts only here, because most calls end after their first page.
+  scan_until_ = std::min(scan_until_, loop_.now() + kScanTimeMax);
   return loop_.now() < scan_until_;
 }
 

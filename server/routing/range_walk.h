@@ -15,7 +15,7 @@ namespace cairn::server {
 
 // The pause before a range that has split or merged is asked again.
 inline constexpr Duration kRangesChangePause = 5 * kMillisecond;
-// For so long one page is asked again while its range changes.
+// For this long one page is asked again while its range changes.
 inline constexpr Duration kRangesChangeMax = 5 * kSecond;
 
 // A walk lives until its reply is given, or nobody wants it any more. Thread safety: on the range loop.
@@ -34,9 +34,11 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
 
   virtual void ask() = 0;     // Asks for the page at the cursor.
   virtual void rewind() = 0;  // Drops all that KEYS or CAIRN.RANGE has gathered, and returns to its first key.
-  // Takes the memory of a reply of this size. False: the walk has failed, or begins anew when it is its turn.
+  // Reserves memory for a reply of this size. Returns false if the walk has failed, or has queued for memory and will
+  // start over.
   bool hold_reply(uint64_t bytes);
-  // The same for a walk whose own commands may wait for a turn, so that it must not hold one. False: it has failed.
+  // Like hold_reply(), but never queues for memory. It is for a walk whose own commands may queue there, and would be
+  // blocked by it. Returns false if the walk has failed.
   bool hold_reply_without_turn(uint64_t bytes);
   // Sends one command, whose reply goes to `next`. An error ends the walk instead, and after a change of the range
   // ask() is called again.

@@ -13,7 +13,7 @@ void Routing::liveness_changed(NodeId peer, bool met) {
   router_.outdate_logs();
 }
 
-// What is kept for a connection ends only with that connection, so an unreachable peer leaves it alone.
+// Per-connection state is dropped only when the connection breaks, not when the peer merely stops answering.
 void Routing::peer_lost(const PeerLoss& loss) {
   const NodeId peer = loss.peer;
   if (!loss.concerns_commands()) return;

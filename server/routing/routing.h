@@ -13,7 +13,7 @@ class Routing : DataPlanePart {
           RangeRouter::Resume resume)
       : DataPlanePart(part), router_(part, ranges, convergent, relay_, hub, std::move(resume)) {}
 
-  // The end of a turn calls begin_rounds() once, and then send_round() while any part of the data plane has work.
+  // DataPlane::end_turn() calls the first function once, and then send_round() while any of its components has work.
   void begin_rounds() { router_.withdraw_closed(); }
   bool has_round() { return router_.follower_reads().gathering(); }
   void send_round() { router_.follower_reads().ask(); }

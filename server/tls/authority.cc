@@ -15,10 +15,11 @@ namespace {
 
 constexpr int kSerialBits = 127;
 
-using Extensions = std::vector<std::pair<int, std::string>>;  // as OpenSSL's configuration writes them
+// Each is a NID and a value in OpenSSL's configuration syntax.
+using Extensions = std::vector<std::pair<int, std::string>>;
 
 struct Signer {
-  X509* certificate = nullptr;  // null: it signs itself
+  X509* certificate = nullptr;  // Null for a self-signed certificate.
   EVP_PKEY* key = nullptr;
 };
 

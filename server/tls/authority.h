@@ -1,4 +1,4 @@
-// Makes an authority, and certificates that it signs. All keys are P-256.
+// Creates a CA, and certificates that it signs. All keys are P-256.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,7 @@ struct Validity {
 
 struct CertificateOrder {
   std::string common_name;
-  std::vector<std::string> hosts = {};  // names and addresses; none: it is for a client only
+  std::vector<std::string> hosts = {};  // DNS names and IP addresses. Empty for a client certificate.
   Validity validity = {};               // It is cut short where the certificate authority expires.
 };
 

@@ -29,7 +29,7 @@ size_t times_in(std::string_view text, std::string_view part) {
   return times;
 }
 
-// OpenSSL would take the blocks before a cut for the whole file.
+// Rejects a truncated PEM file, of which OpenSSL would silently use the complete blocks.
 Result<void> check_whole(const PemFile& file) {
   const std::string_view text = std::string_view(file.text).substr(0, file.text.find_last_not_of(" \t\r\n") + 1);
   if (text.empty()) return bad_file(file, "is empty: it may be half-written");
@@ -153,7 +153,7 @@ Result<std::string> common_name_of(X509& certificate) {
 }
 
 bool has_name(X509& certificate, const std::string& host) {
-  if (host.empty() || host.starts_with('.')) return false;  // To OpenSSL the latter means all below a domain.
+  if (host.empty() || host.starts_with('.')) return false;  // OpenSSL would match a leading dot against any subdomain.
   constexpr unsigned kFlags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
   const int as_address = X509_check_ip_asc(&certificate, host.c_str(), 0);
   if (as_address >= 0) return as_address == 1;

@@ -16,7 +16,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int64_t kClockSlack = 3600;  // Machines whose clocks are behind take a new certificate too.
+// Certificates are backdated by this many seconds, for machines whose clocks are behind.
+constexpr int64_t kClockSlack = 3600;
 constexpr size_t kCommonNameMax = 64;
 
 Error refused_order(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }

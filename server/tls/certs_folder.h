@@ -17,7 +17,7 @@ struct CertsFolder {
   static constexpr int64_t kDay = int64_t{24} * 3600, kAuthorityLifetime = 3650 * kDay, kLifetime = 365 * kDay;
 
   std::filesystem::path dir;
-  std::filesystem::path ca_key;  // outside of `dir`, which goes to the nodes
+  std::filesystem::path ca_key;  // The CA's private key. It is kept outside `dir`, which is copied to the nodes.
   int64_t now = 0;               // seconds since 1970
   bool overwrite = false;
 

@@ -22,7 +22,7 @@ config::TlsFiles paths_of(const TlsContext& context) {
   return {context.files().cert.path, context.files().key.path, context.files().ca.path};
 }
 
-// None: the use is off.
+// Returns the files and rules for one kind of connection, or nothing if TLS is off for it.
 Result<std::optional<TlsPlan>> plan_for(const config::TlsSettings& settings, TlsUse use, bool serves_clients) {
   const bool on = use == TlsUse::kClient ? serves_clients
                   : use == TlsUse::kPeer ? settings.peer_step != config::PeerTls::kOff
@@ -118,7 +118,7 @@ void NodeTls::look_at(TlsUse use, const Log& log) {
   {
     const std::lock_guard lock(mutex_);
     Slot& slot = slots_[static_cast<size_t>(use)];
-    if (slot.context != old) return;  // configure() has come between
+    if (slot.context != old) return;  // configure() has replaced the context meanwhile.
     const bool known = std::exchange(slot.fault, fault) == fault;
     if (made ? *made == old : known) return;
     if (made) slot.context = *made;

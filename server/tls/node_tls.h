@@ -62,7 +62,7 @@ class NodeTls {
   using Log = std::function<void(LogLevel, std::string_view)>;
   explicit NodeTls(const Clock& clock) : clock_(clock) {}
 
-  // Loads the files of those uses whose settings have changed. After an error all is as before.
+  // Loads the certificate files for each kind of connection whose settings have changed. An error changes nothing.
   Result<void> configure(const config::TlsSettings& settings, bool serves_clients);
   // Reloads the certificate files whose content has changed. If the new files are bad, the old ones stay in use, and
   // that is logged once.
@@ -72,8 +72,8 @@ class NodeTls {
   std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain
   config::TlsSettings settings() const;
   std::vector<TlsExpiry> expiries() const;
-  bool has_expired(TlsUse use) const;       // Whether the node's own certificate for this kind of connection has.
-  std::vector<std::string> faults() const;  // why files on disk are not those in use
+  bool has_expired(TlsUse use) const;  // Whether the node's own certificate for this kind of connection has expired.
+  std::vector<std::string> faults() const;  // Returns the errors of changed certificate files that could not be loaded.
   TlsMetrics& metrics() const { return metrics_; }
 
  private:

@@ -8,14 +8,15 @@ Result<void> check_peer_step(config::PeerTls from, config::PeerTls to, const std
                              uint64_t plain_connections) {
   using config::PeerTls;
   const bool up = to > from;
-  if (to == from || to == (up ? PeerTls::kAccept : PeerTls::kDial)) return {};  // Every node understands that.
+  // This stage is compatible with every stage that a peer can be in.
+  if (to == from || to == (up ? PeerTls::kAccept : PeerTls::kDial)) return {};
   const auto before = static_cast<PeerTls>(static_cast<int>(to) + (up ? -1 : 1));
   const auto too_early = [&](const std::string& why) {
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("`peer.tls` cannot be {} yet, {}: {}", config::name_of(to), kStepTooEarly, why)};
   };
   for (const MemberStep& other : others) {
-    // On the way back a silent node does not count: it may be silent because TLS fails.
+    // When TLS is being turned off, unreachable nodes are ignored, because failing TLS may be why they are unreachable.
     if (up && (!other.reachable || !other.step))
       return too_early(
           fmt::format("node {} does not report its step. Start it, or take it out of the cluster", other.node.value));

@@ -11,7 +11,8 @@
 namespace cairn::server {
 namespace {
 
-constexpr long kTicketSeconds = 300;  // so long at most a certificate that has ended still resumes a session
+// The lifetime of session tickets. It bounds how long an expired certificate can still resume a session.
+constexpr long kTicketSeconds = 300;
 
 Error unfit(const PemFile& file, std::string_view what) {
   return {ErrorCode::kInvalidArgument, fmt::format("the certificate in {} {}", config::visible(file.path), what)};
@@ -33,7 +34,8 @@ void set_protocol(SSL_CTX* context, const TlsRules& rules) {
   SSL_CTX_set_session_id_context(context, reinterpret_cast<const unsigned char*>(kSessions.data()), kSessions.size());
 }
 
-// The other side may know only the root, so the authorities of the bundle that lead there are sent too, as Redis does.
+// Adds the bundle's intermediate CAs to the chain that is sent, as Redis does, because the other side may know only the
+// root.
 void add_intermediates(SSL_CTX* context, const Certificates& chain, const Certificates& bundle, int64_t now) {
   constexpr size_t kIntermediatesMax = 8;
   const auto is_root = [](X509* certificate) { return (X509_get_extension_flags(certificate) & EXFLAG_SS) != 0; };
@@ -50,7 +52,7 @@ void add_intermediates(SSL_CTX* context, const Certificates& chain, const Certif
   }
 }
 
-// The end of the authority that the chain leads to.
+// Verifies the node's own certificate chain, and returns the expiry time of its CA.
 Result<int64_t> verify_own(SSL_CTX* context, const TlsFileSet& files, int purpose, int64_t now) {
   X509* own = SSL_CTX_get0_certificate(context);
   STACK_OF(X509)* between = nullptr;
@@ -111,7 +113,8 @@ bool TlsContext::is_for_servers() const {
 Result<void> TlsContext::load_bundle(int64_t now) {
   CAIRN_TRY(const Certificates bundle, parse_certificates(files_.ca));
   X509_STORE* store = SSL_CTX_get_cert_store(native_);
-  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);  // An intermediate authority may stand there alone.
+  // The bundle may contain an intermediate CA without its root.
+  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   int64_t ends = 0;
   for (const Owned<X509>& authority : bundle) {
     ends = std::max(ends, facts_of(*authority).ends);

@@ -23,7 +23,7 @@ Result<TlsFileSet> read_tls_files(const config::TlsFiles& paths);
 
 struct TlsRules {
   config::TlsAuth asks = config::TlsAuth::kNo;  // Whether those who connect must show a certificate.
-  bool one_authority = false;                   // the own certificate must come from the bundle too
+  bool one_authority = false;                   // The node's own certificate must be signed by a CA of the bundle too.
   bool trusts_system = false;                   // the authorities of the machine count beside the bundle
   // If this is not empty, the context is for connections between nodes. Both sides then need TLS 1.3, and a certificate
   // with one of these names.

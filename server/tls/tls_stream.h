@@ -42,18 +42,18 @@ class TlsStream {
   TlsStream& operator=(const TlsStream&) = delete;
 
   State state() const { return state_; }
-  const std::string& failure() const { return failure_; }  // for people, of the other side: "its certificate ..."
+  const std::string& failure() const { return failure_; }  // A message about the other side: "its certificate ..."
   // Whether the handshake has failed because a certificate of the other side has expired.
   bool peer_expired() const { return peer_expired_; }
 
-  void feed(std::string_view bytes);   // from the other side
-  void shake();                        // goes on with the handshake as far as it can; this computes
+  void feed(std::string_view bytes);   // Adds bytes received from the network.
+  void shake();                        // Advances the handshake as far as the input allows. CPU-intensive.
   size_t read(std::span<char> space);  // Returns decrypted bytes. If they do not fill `space`, no more are ready.
   bool holds_input() const;            // read() may give something without feed()
-  void write(std::string_view bytes);  // takes all of them
+  void write(std::string_view bytes);  // Encrypts all bytes into output().
   void close();                        // says that this side sends no more
 
-  std::string_view output() const { return std::string_view(output_).substr(sent_); }  // for the other side
+  std::string_view output() const { return std::string_view(output_).substr(sent_); }  // The bytes to send.
   // Notes that `bytes` of output() have been sent. If that was all of it, this returns how many plaintext bytes of
   // write() it held, and otherwise 0.
   size_t sent(size_t bytes);

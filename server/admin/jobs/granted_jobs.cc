@@ -104,8 +104,9 @@ class LeadershipWatch : public std::enable_shared_from_this<LeadershipWatch> {
   bool asks_all_ = true, is_grant_seen_ = false;
 };
 
-// A node that lags behind the system range gets a grant before it knows the id of the order. It then names a job of its
-// own, which copies the state of the order as soon as that appears.
+// If this node's replica of the system range lags, a request can be granted before the node knows the id of the
+// resulting move, split or merge. The caller then gets a local job, into which this function copies the state of the
+// real one.
 void mirror_order(const AdminSources& s, const std::string& id, uint64_t orders_seen, Instant deadline) {
   Job* job = s.jobs->running(id);
   if (job == nullptr) return;
@@ -153,7 +154,7 @@ void request_as_job(const AdminSources& sources, const Request& request, bool dr
       request, dry_run, [&s = sources, request, dry_run, orders_seen, done](const std::string& reply) {
         if (!reply.starts_with('+')) return done(refusal_of(reply, "/v1/ranges, /v1/nodes or /v1/jobs"));
         std::string effect(first_line_of(reply));
-        // A number alone is easily taken for that of another machine.
+        // Add the node's name and address, because operators easily confuse node numbers.
         if (request.range == RangeId{}) effect += "; " + node_identity_text(s.node->directory(), request.node);
         const nlohmann::json body = {{"dry_run", dry_run}, {"effect", effect}};
         done(dry_run ? json_reply(body) : accepted_reply(body, job_of_grant(s, request, effect, orders_seen)));

@@ -41,7 +41,7 @@ std::vector<Job> jobs_of_directory(const NodeAdmin& node) {
   return jobs;
 }
 
-// The running ones come first.
+// Returns all jobs that this node knows, the running ones first.
 std::vector<Job> known_jobs(const AdminSources& sources) {
   std::vector<Job> jobs = jobs_of_directory(*sources.node);
   std::ranges::move(sources.node->job_history().ended(), std::back_inserter(jobs));
@@ -162,7 +162,7 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
   const CallPointer call_;
   const Instant deadline_;
   AdminDone done_;
-  AdminReply answer_ = no_job();  // Of the other nodes, so far.
+  AdminReply answer_ = no_job();  // The best answer from the other nodes so far.
   Duration pause_ = kFirstJobPause;
   size_t unanswered_ = 0;
 };

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-// Only a cluster knows the `sources` of its restores.
+// `sources` are the backups that recent restores have used. They are unknown when a store is listed without a cluster.
 nlohmann::json backups_json(std::span<const backup::Summary> backups, const RestoreSources& sources = {});
 
 }  // namespace cairn::server

@@ -28,7 +28,8 @@ HealthReport::Feed feed_health(const NodeAdmin& node, KeyspaceId keyspace) {
   return found != all.end() ? *found : HealthReport::Feed();
 }
 
-// What `wanted` leaves out stays as it is, and null gives the default. The result is the encoded Feed, or the mistake.
+// Applies a JSON patch to the feed: absent fields are kept, and null restores the default. Returns the encoded Feed, or
+// a validation error.
 std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& wanted) {
   if (wanted.is_null()) return std::string();
   const auto text = [&](const char* field, std::string_view present, std::string_view usual) {
@@ -54,8 +55,9 @@ std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& w
   return feed.encode();
 }
 
-// The stream of a feed begins with a gap, and ends with an event or a gap. An application may have gone on writing to
-// the stream of a feed that has ended, so the first entry alone proves nothing.
+// Guesses from a stream's first and last entries whether an application has written to it. A feed's stream begins with
+// a gap entry, and ends with an event or a gap. The first entry alone proves nothing, because an application may reuse
+// the stream of a former feed.
 bool is_of_application(std::string_view first_and_last) {
   constexpr std::string_view kOneEntry = "*1\r\n*2\r\n", kEventField = "\r\n$5\r\nevent\r\n";
   constexpr std::string_view kGapFields = "*4\r\n$5\r\nevent\r\n$3\r\ngap\r\n$6\r\nreason\r\n";
@@ -116,7 +118,7 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
   }
   const bool has_other_stream = before.stream != Feed::decode(request.text).stream;
   const bool drops = before.is_on() && has_other_stream && feed_health(node, keyspace).lags;
-  // The leader of an older build could not read the request, and below the level there is no feed to end.
+  // Below kFeedsLevel nothing is sent: no feed can exist, and an older leader could not decode the request.
   const bool sends = node.directory().level() >= kFeedsLevel;
   const AdminDone go_on = [=, &node, effect = change->events.front()](AdminReply rest) {
     if (rest.status != 200) return done(std::move(rest));

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-// An empty objection is none.
+// Returns a 400 for the field, or nothing if `objection` is empty.
 std::optional<Problem> invalid_choice(std::string field, std::string objection) {
   if (objection.empty()) return std::nullopt;
   return Problem{
@@ -39,7 +39,7 @@ std::optional<Problem> mistake_in_replication(const KeyspaceRecord& wanted, cons
   add("sloppy_quorum", record.replication.sloppy, chosen.sloppy);
   add("siblings", record.replication.siblings, chosen.siblings);
   add("read_quorum", record.replication.read_quorum, chosen.read_quorum);
-  // A quorum that fits the copies and only lacks nodes is a conflict with the cluster's state.
+  // A quorum that fits the replication factor but exceeds the number of nodes is valid input. It gets 409 later.
   const uint32_t copies =
       record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;
   if (chosen.write_quorum > copies || std::cmp_less_equal(chosen.write_quorum, nodes))
@@ -57,7 +57,7 @@ std::optional<Problem> mistake_in_lists(const KeyspaceRecord& wanted) {
   return invalid_choice("leader_zones", leader_zones_objection(wanted, kBuildLevel));
 }
 
-// The checks assume the highest level. A choice that only needs a higher level than the cluster has is a conflict.
+// The checks assume the newest format level. A setting that only needs a cluster upgrade gets 409 later, not 400.
 std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, const Directory& directory) {
   if (const auto mistake = mistake_in_shape(wanted)) return invalid_choice(mistake->field, mistake->text);
   const bool retains = wanted.retention_ms != 0;

@@ -110,7 +110,7 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
                         .field = field}
                     .reply());
   }
-  // That of a store which the configuration has lost can still be ended.
+  // A schedule can be turned off even if its store is no longer in the configuration.
   const std::string& store = *call->text("store");
   const bool ends =
       schedule.every_ms == 0 && !schedule.before_flush && BackupCatalog::of(s.node->directory()).stores.contains(store);

@@ -29,7 +29,8 @@ namespace {
 
 using nlohmann::json;
 
-// The leader of the system range searches to the end. This search only brings the refusal of a rule early.
+// The time limit of the local search for keys that conflict with a new prefix rule. It only gives an early error; the
+// leader of the system range makes the complete search.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
 json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr) {
@@ -83,7 +84,7 @@ AdminReply conflict(std::string detail, std::string field, std::string hint = "N
       .reply();
 }
 
-// The schema allows no other name.
+// Converts a name to its enum value. The JSON schema has already checked that the name is valid.
 template <class Choice, class Names>
 Choice choice_named(const Names& names, const json& name) {
   return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
@@ -108,7 +109,7 @@ void take_replication(const json& body, Replication& chosen) {
   if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
 }
 
-// Null is 0. None: the text is no length of time that a keyspace may choose.
+// Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
 std::optional<uint64_t> kept_ms_of(const json& text) {
   if (text.is_null()) return 0;
   const auto ms = parse_long_duration(text.get_ref<const std::string&>());
@@ -130,7 +131,8 @@ std::optional<AdminReply> mistyped_time(const json& body) {
   return std::nullopt;
 }
 
-// A retention brings twcs along, and the window goes with twcs. Requires: no time is mistyped.
+// Copies the retention and the compaction window from the request. A retention implies the strategy twcs, and only twcs
+// has a window. Requires: both durations are valid.
 void take_times(const json& body, KeyspaceRecord& record) {
   if (body.contains("retention")) record.retention_ms = kept_ms_of(body.at("retention")).value_or(0);
   if (!body.contains("compaction")) {
@@ -195,7 +197,7 @@ json loss_of_change(const Directory& directory, KeyspaceId id, const json& body)
   return fmt::format("keyspace {} {}", is_default(id) ? "default" : before.name, fmt::join(losses, ", and "));
 }
 
-// For a dry run: a grant gets the member `loss`.
+// Wraps `done` so that a successful dry run also reports, in the field `loss`, what the change would destroy.
 AdminDone telling_loss(json loss, AdminDone done) {
   return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
     if (reply.status != 200) return done(std::move(reply));
@@ -230,7 +232,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict(why, "leader_zones"));
     if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
       return done_(conflict(why, "max_bytes"));
-    // What this node would refuse, or does not find in time, the leader decides: it knows more.
+    // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -287,7 +289,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   const Request request_;
   const bool dry_run_;
   const AdminDone done_;
-  bool over_ = false;  // the searches count no longer
+  bool over_ = false;  // Results of the key searches are ignored from now on.
 };
 
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
@@ -304,7 +306,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
-// Builds of the first level change its row too, so it is written without a request.
+// The record of `default` is written directly, without a Request to the planner, as the oldest builds do too.
 void change_default(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
@@ -397,7 +399,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
   }
 
  private:
-  // What would be refused anyway gets no backup.
+  // No backup is taken for a deletion that would be refused anyway.
   bool needs_backup() {
     id_ = s_.node->directory().keyspace_named(record_.name);
     const auto change = s_.node->preview({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});

@@ -22,7 +22,8 @@ struct Operation {
   std::vector<Parameter> parameters = {};
 };
 
-// The system range would grant this transfer, in every version: it would only change the replica that is asked first.
+// Refuses a leadership transfer for a leaderless range. The system range would accept it, but it would only change
+// which replica is asked first.
 std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, const Request& request) {
   const sharding::RangeDescriptor* row = directory.find_range(request.range);
   if (request.kind != Request::Kind::kTransfer || row == nullptr || !consensus::is_convergent(row->keyspace_id))

@@ -1,4 +1,4 @@
-// Going on after most copies of some ranges are lost for good.
+// The route that recovers ranges which have permanently lost a majority of their replicas.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -49,7 +49,7 @@ json loss_json(const NodeAdmin& node, const RangeLoss& loss) {
           {"applied_here_until_ms", here ? json(here->tablet.applied.time_ms) : json(nullptr)}};
 }
 
-// No range needs a recovery.
+// Builds the error for a recovery request when no range has lost its majority.
 Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
   std::vector<uint64_t> staying;
   for (const NodeId id : lost) {
@@ -94,7 +94,7 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
   for (const NodeId id : lost) identities.push_back(node_identity_text(node.directory(), id));
   const json body = {{"dry_run", !applies},         {"effect", effect},   {"lost", identities}, {"ranges", ranges},
                      {"repeat_at", losses->others}, {"repeat_on", others}};
-  // Another survivor that has not been told yet would report no recovery, or an earlier one.
+  // The job id names this node, because other survivors may not know of this recovery yet.
   return applies ? accepted_reply(body, fmt::format("recovery@{}", node.identity().node.value)) : json_reply(body);
 }
 

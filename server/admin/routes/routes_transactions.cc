@@ -11,7 +11,7 @@ namespace {
 using nlohmann::json;
 using HotLock = TransactionFacts::HotLock;
 
-// A key is hot on several nodes once its range has had several leaders.
+// Sums the lock waits of each key over all nodes. Several nodes report the same key if its range has changed leaders.
 std::vector<HotLock> hottest_of_all(const std::vector<TransactionFacts>& nodes) {
   std::map<std::pair<std::string, std::string>, uint64_t> waits;
   for (const TransactionFacts& facts : nodes) {

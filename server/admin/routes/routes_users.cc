@@ -29,7 +29,7 @@ AdminReply refusal_of_edit(const Error& error) {
   return Problem{.status = status, .detail = error.message, .hint = "Nothing was changed"}.reply();
 }
 
-// Without a login the API must not give more than a client without one has.
+// An unauthenticated API request must not have more rights than an unauthenticated Redis client.
 std::optional<Problem> refuse_anybody(const AdminSources& s, const RouteCall& call) {
   if (auto refused = refuse_without_token(s, call)) return refused;
   if (call.request.caller.proof != Caller::Proof::kNone || s.node->users().table()->default_user()->unrestricted())
@@ -221,7 +221,8 @@ void create_token(const AdminSources& s, const CallPointer& call, const AdminDon
   const Caller& caller = call->request.caller;
   const bool by_token =
       caller.proof == Caller::Proof::kToken || (call->request.login && call->request.login->of_session);
-  if (by_token && caller.role != Access::kAdmin) {  // It would outlive the revocation, or the end of the session.
+  // A token made with another token would outlive that one's revocation or session.
+  if (by_token && caller.role != Access::kAdmin) {
     return done(Problem{.status = 403, .detail = "a token makes no token", .hint = "Log in by password or certificate."}
                     .reply());
   }
@@ -265,7 +266,7 @@ void list_denials(const AdminSources& s, const CallPointer&, const AdminDone& do
     for (const ReportedDenial& d : found.denials) {
       json& entry = entries.emplace_back(json{
           {"node", d.node}, {"count", d.count}, {"age_ms", d.age_ms}, {"reason", d.reason}, {"context", d.context}});
-      // What names no user may be a password in the wrong place.
+      // Hide unknown user names, which may be passwords typed into the wrong field.
       const bool known = d.reason != "auth" || s.node->users().table()->find(d.user) != nullptr;
       put_bytes_as(entry, "user", known ? d.user : "(unknown)");
       put_bytes_as(entry, "object", d.object);

@@ -89,8 +89,9 @@ bool BackupCatalog::Store::overdue(uint64_t now_ms) const {
   return schedule.every_ms != 0 && now_ms > std::max(good_ms, scheduled_ms) + 2 * schedule.every_ms;
 }
 
-// A sweep reads every manifest. If it waits until a fixed part of them is deleted, each backup pays for a fixed number.
-// A job that has failed may have left any amount of chunks.
+// A sweep deletes unreferenced chunks, and has to read every manifest. Waiting until a fixed fraction of the backups is
+// deleted keeps the amortized cost per backup constant. After a failed job it always runs, because that may have left
+// many chunks.
 bool BackupCatalog::Store::needs_sweep(uint64_t deleted, uint64_t kept) const {
   constexpr uint64_t kManifestsPerBackup = 12;
   return kept <= kManifestsPerBackup || (unswept + deleted) * kManifestsPerBackup >= kept || !failure.empty();
@@ -146,7 +147,8 @@ uint64_t BackupCatalog::order_before_flush(const std::string& what, uint64_t now
   return last_serial + 1;
 }
 
-// Only a census can end the warning of unreadable keys.
+// A census reads and checksums every key. It is never skipped while keys are reported as unreadable, because only a
+// census can clear that warning.
 bool BackupCatalog::may_skip_census(const std::string& store, uint64_t now_ms) const {
   if (!stores.contains(store) || (notes.contains(store) && !notes.at(store).lacks.empty())) return false;
   const uint64_t counted_ms = stores.at(store).counted_ms;

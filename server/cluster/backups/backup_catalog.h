@@ -28,12 +28,13 @@ struct BackupCatalog {
     uint64_t scheduled_ms = 0;           // When the schedule got its `every_ms`.
     uint64_t good_ms = 0, tried_ms = 0;  // The moment of the newest good backup, and the end of the last attempt.
     std::string failure;                 // Why the last attempt has failed. Empty: it has succeeded.
-    uint64_t counted_ms = 0;             // The moment of the newest backup with a census.
-    uint64_t unswept = 0;                // So many backups were deleted since the last sweep.
+    uint64_t counted_ms = 0;             // The time of the newest backup that counted and checksummed all keys.
+    uint64_t unswept = 0;                // The number of backups deleted since unreferenced chunks were last removed.
 
     uint64_t next_ms() const;  // When the next scheduled backup is due. 0: never.
     bool overdue(uint64_t now_ms) const;
-    // Whether a backup should end with a sweep, when it has deleted so many older ones and has left `kept`.
+    // Whether a backup job should finish by removing unreferenced chunks, after it has deleted `deleted` old backups
+    // and left `kept`.
     bool needs_sweep(uint64_t deleted, uint64_t kept) const;
   };
   // Further facts about a store. A node whose build knows only format level 13 drops them when it rewrites the catalog.
@@ -49,7 +50,7 @@ struct BackupCatalog {
     std::string text;
     uint64_t bytes = 0;  // The bytes that the job has moved.
   };
-  // A backup that flushes wait for, and that waits for the running job.
+  // A backup that a FLUSHDB or FLUSHALL is waiting for, queued behind the running job.
   struct Queued {
     std::string store, before;
   };
@@ -61,17 +62,20 @@ struct BackupCatalog {
   std::optional<BackupJob> job;
   std::vector<Ended> ended;  // The last kEndedKept jobs and up to five older restores, oldest first.
   std::map<std::string, StoreNotes> notes;
-  std::optional<Queued> queued;  // Invariant: only beside a job. It begins when that ends, with the next serial.
+  // Invariant: set only while a job runs. It starts when that job ends, with the next serial number.
+  std::optional<Queued> queued;
 
   Result<void> begin(BackupOrder order, uint64_t now_ms);  // Starts a job. kInUse: another one runs.
-  // Moves the running job, if any, to `ended`. After a good backup of what a restore replaces, that restore goes on.
+  // Moves the running job, if any, to `ended`. If it was the successful safety backup of a restore, the restore resumes
+  // instead.
   void end(Result<std::string> outcome, uint64_t now_ms);
   // kInUse: the schedule has `before_flush`, and so has that of another store.
   Result<void> set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
   const std::string* flush_store() const;  // The store with `before_flush`, or null.
   // Returns the serial of a backup that has not begun before this call, or 0 if flushes need none.
   uint64_t order_before_flush(const std::string& what, uint64_t now_ms);
-  bool may_skip_census(const std::string& store, uint64_t now_ms) const;  // It is asked for scheduled backups.
+  // Whether a scheduled backup may skip counting and checksumming all keys.
+  bool may_skip_census(const std::string& store, uint64_t now_ms) const;
   bool has_ended(uint64_t serial) const { return serial <= last_serial && !(job && job->serial == serial); }
   // The store whose scheduled backup has been due for longest, or null if none is due.
   const std::string* due(uint64_t now_ms) const;

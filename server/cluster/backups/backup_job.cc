@@ -47,7 +47,8 @@ RestoreFence BackupJob::fence() const {
 bool BackupJob::has_restored(RangeId range) const { return std::ranges::count(restored.ranges, range) != 0; }
 
 void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
-  // A restore that has begun without a fence stays so: its earlier workers would not respect one.
+  // A restore that began without blocking other writers continues that way, because its earlier workers would not
+  // respect a fence.
   if (!std::exchange(restored.admitted, true) || !restored.fenced.empty())
     restored.fenced = std::move(fenced_databases);
   stage = Stage::kCopy;
@@ -73,7 +74,7 @@ void BackupJob::resume_after_backup() {
 
 void BackupJob::end_emptying() {
   CAIRN_ASSERT(!replacement.saved_as.empty());
-  ++restored.epoch;  // No flush that is still on its way may follow the first write.
+  ++restored.epoch;  // A new epoch rejects delayed flushes, which would delete restored keys.
   begin_again({});
 }
 
@@ -124,7 +125,8 @@ void BackupJob::advance() {
   }
   const bool proves = order.kind == BackupOrder::Kind::kRestore && !restored.fenced.empty();
   stage = stage == Stage::kMeasure ? Stage::kAdmit : proves ? Stage::kProve : Stage::kFinish;
-  if (stage == Stage::kProve) ++restored.epoch;  // No write that is still on its way may follow the proof.
+  // A new epoch rejects delayed writes, which would arrive after the verification.
+  if (stage == Stage::kProve) ++restored.epoch;
 }
 
 void BackupJob::drop(NodeId node, std::string why) {
@@ -138,7 +140,8 @@ void BackupJob::drop(NodeId node, std::string why) {
   advance();
 }
 
-// Replicas compact apart, so only the one of last time has files that the store has too. The hash finds it again.
+// Assigns the ranges to nodes. Replicas compact independently, so only the replica that was backed up last time has
+// SSTables that the store has already. Choosing by a hash picks that replica again.
 void BackupJob::share_out() {
   std::map<RangeId, std::set<NodeId>> taken;
   for (const Share& share : shares) {

@@ -32,7 +32,7 @@ struct BackupOrder {
   std::string backup = {};
   std::string keyspace = {}, as = {};  // A restore may take only `keyspace`, and may give it the new name `as`.
   bool deep = false, users = false;
-  // The other fields are from kUndoLevel on.
+  // The following fields exist from the format level kUndoLevel on.
   bool replace = false;       // A restore saves and empties the keyspaces that exist.
   bool skips_census = false;  // A backup need not read its keys.
   std::string before = {};    // What waits for a backup, such as "FLUSHALL". Empty: nothing does.
@@ -80,10 +80,10 @@ struct BackupJob {
     std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
     Census census = {};  // The count and the digest of the keys restored so far, for each database of the cluster.
   };
-  // How far a restore that replaces has come with the backup of what it replaces.
+  // The progress of the safety backup that a restore takes before it replaces existing keys.
   struct Replacement {
     std::optional<BackupOrder> paused = {};  // The order of the restore, while `order` is that of the backup.
-    uint64_t earlier_attempts = 0;           // So many attempts came before the first one of the backup.
+    uint64_t earlier_attempts = 0;           // The number of attempts before the safety backup began.
     std::string saved_as = {};               // The id of the backup, once it is complete.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
@@ -112,7 +112,8 @@ struct BackupJob {
 
   void admit_restore(std::vector<uint64_t> fenced_databases);  // A later call may close fewer databases.
   bool must_save_first() const { return order.replace && replacement.saved_as.empty(); }
-  void pause_for_backup(const std::string& store, uint64_t now_ms);  // Requires: must_save_first(), behind the fence.
+  // Starts the safety backup. Requires: must_save_first(), and other writers are blocked.
+  void pause_for_backup(const std::string& store, uint64_t now_ms);
   void resume_after_backup();
   void end_emptying();
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.

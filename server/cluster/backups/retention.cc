@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-// Returns the last restore of each of the backups that restores have asked for last, the newest first.
+// Returns the latest restore job for each of the most recently restored backups, newest first.
 std::vector<const BackupCatalog::Ended*> holding_restores(const BackupCatalog& catalog) {
   std::vector<const BackupCatalog::Ended*> restores;
   std::set<std::pair<std::string, std::string>> sources;
@@ -39,7 +39,7 @@ uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, 
 std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms) {
   std::vector<HeldLoss> losses = previous.notes.losses;
   std::erase_if(losses, [&](const HeldLoss& loss) { return loss.until_ms <= now_ms; });
-  // A backup before a flush has a hold of its own.
+  // A backup that was taken before a flush is already protected from deletion.
   const bool is_held = !previous.notes.before.empty() && now_ms < previous.wall_ms + kHoldMs;
   std::ranges::stable_sort(losses, std::greater(), &HeldLoss::keys);
   if (lost_keys != 0 && !is_held) losses.insert(losses.begin(), {previous.id, lost_keys, now_ms + kHoldMs});

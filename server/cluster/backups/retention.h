@@ -20,7 +20,7 @@ using KeysByDatabase = std::map<uint64_t, uint64_t>;
 // The last backup before a large loss of keys.
 struct HeldLoss {
   std::string backup;
-  uint64_t keys = 0;  // So many were lost.
+  uint64_t keys = 0;  // The number of keys that were lost.
   uint64_t until_ms = 0;
   friend bool operator==(const HeldLoss&, const HeldLoss&) = default;
 };
@@ -29,8 +29,8 @@ struct HeldLoss {
 struct RetentionNotes {
   std::string before = {};  // As in BackupOrder.
   bool skipped_census = false;
-  KeysByDatabase keys = {};  // Without a census: what DBSIZE has answered just after the cut.
-  // Each backup takes these over from the one before it, so those of the newest backup hold for the whole store.
+  KeysByDatabase keys = {};  // If the keys were not counted exactly: the result of DBSIZE just after the snapshot.
+  // Each backup inherits this list from its predecessor, so the newest backup's list applies to the whole store.
   std::vector<HeldLoss> losses = {};
 };
 
@@ -42,7 +42,7 @@ bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys);
 struct RetainedBackup {
   std::string id;
   uint64_t wall_ms = 0;
-  bool is_whole = true;  // No damage is known, no census was skipped, and `latest` may choose it.
+  bool is_whole = true;  // No corruption is known, all keys were checksummed, and `latest` may choose this backup.
   RetentionNotes notes = {};
 };
 
@@ -63,7 +63,8 @@ void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms);
 
 // Why a backup stays whatever the schedule says, and how long.
 struct BackupHold {
-  std::string before;  // What has followed the backup. Empty: it stays only because a restore has asked for it.
+  // The event that followed the backup, such as a flush. Empty if it is kept only because a restore has used it.
+  std::string before;
   uint64_t until_ms = 0;
 };
 std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest,

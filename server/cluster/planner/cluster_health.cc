@@ -146,7 +146,7 @@ class Summary {
       if (leader->reported_at < node->changed_at + kHeardElsewhere) return Fitness::kAway;
     }
     Fitness fit = fitness(copy.state);
-    // The leader's report is older than the node's return: nobody has looked at this copy since.
+    // The leader's report is older than the node's return: nobody has looked at this replica since.
     const bool unseen = claim.leader != nullptr && claim.leader != node && claim.leader->reported_at < node->changed_at;
     if (unseen) fit = std::min(fit, Fitness::kWeak);
     if (!reports(*node)) return fit;
@@ -498,12 +498,12 @@ class Summary {
                          std::ranges::count(view_.nodes, Ailment::kBroken, &ViewedNode::ailment) > 0;
   std::vector<Claim> claims_;  // What the leader has reported for each of view_.ranges, in the same order.
   size_t most_wanted_ = 0;     // The highest replication factor among the ranges in `never_made_`.
-  size_t never_made_ = 0;      // ranges with fewer copies than wanted
+  size_t never_made_ = 0;      // ranges with fewer replicas than wanted
   size_t stranded_ = 0;        // The number of ranges with too few reachable replicas for a membership change.
   bool system_leaderless_ = false;
   // Some range that counts as leaderless is eventually consistent, and really lacks a quorum.
   bool lacks_quorum_ = false;
-  std::map<NodeId, size_t> halted_;  // the number of halted copies on each node that has any
+  std::map<NodeId, size_t> halted_;  // the number of halted replicas on each node that has any
   size_t most_copies_ = 0;           // The highest number of replicas that a range with user data has and keeps.
   HealthSummary out_;
 };

@@ -1,4 +1,4 @@
-// Judges the health of the cluster from what its nodes have reported: whether there are enough copies, and what one
+// Judges the health of the cluster from what its nodes have reported: whether there are enough replicas, and what one
 // more failure would cost.
 #pragma once
 
@@ -18,7 +18,7 @@ namespace cairn::server {
 
 // For how long a health report holds, and for how long a range may lack a leader.
 inline constexpr Duration kReportGood = 3 * kSecond;
-inline constexpr int64_t kClockTolerance = 1000;  // The clocks of two nodes may differ by so many ms.
+inline constexpr int64_t kClockTolerance = 1000;  // The clocks of two nodes may differ by this many ms.
 
 struct HealthView {
   struct Node {
@@ -77,8 +77,8 @@ struct HealthMessage {
 struct HealthSummary {
   size_t ranges = 0;
   size_t leaderless = 0;
-  size_t refusing = 0;                    // Ranges that have a leader, but too few copies that can take a write.
-  size_t short_of_copies = 0;             // Ranges of which a copy is lost or was never made.
+  size_t refusing = 0;                    // Ranges that have a leader, but too few replicas that can take a write.
+  size_t short_of_copies = 0;             // Ranges of which a replica is lost or was never made.
   size_t led_short_of_copies = 0;         // The ranges in `short_of_copies` that this node leads.
   size_t at_risk = 0;                     // Ranges that take writes, but may stop if one more node is lost.
   std::map<NodeId, size_t> decisive;      // For each node, the number of ranges in `at_risk` that depend on it.

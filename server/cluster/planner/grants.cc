@@ -162,7 +162,7 @@ class Grant {
     return {};
   }
 
-  // Warns if the zone or machine that gets a copy then has so many that the range depends on it.
+  // Warns if the zone or machine that gets a replica then has so many that the range depends on it.
   void warn_of_majority(const std::vector<NodeId>& nodes, std::string_view kind, std::string NodeRecord::*domain) {
     const std::string& name = directory_.nodes().at(request_.node).*domain;
     const auto is_there = [&](const auto& node) { return node.second.*domain == name; };

@@ -1,5 +1,5 @@
 // Remembers how the moves, splits, merges and cancelled decommissions of the cluster have ended. The directory only
-// shows what is under way, so each node derives the results from the changes that it applies. Pure.
+// shows what is in progress, so each node derives the results from the changes that it applies. Pure.
 //
 // Invariant: a result is recorded only if both the state before and the state after the deciding change were observed.
 #pragma once

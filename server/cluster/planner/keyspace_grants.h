@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 
-inline constexpr uint32_t kUsualRanges = 16;  // A hash keyspace begins with so many unless another number is named.
+inline constexpr uint32_t kUsualRanges = 16;  // A hash keyspace begins with this many unless another number is named.
 
 class RangeChangeOrders;
 

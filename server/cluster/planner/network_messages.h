@@ -10,7 +10,7 @@ namespace cairn::server {
 inline constexpr const char* kRejectedHint =
     "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.";
 
-// The messages about slow and cut-off nodes, refused handshakes, and ill links. Pure.
+// The messages about slow and cut-off nodes, refused handshakes, and faulty links. Pure.
 std::vector<HealthMessage> network_messages(const HealthView& view);
 // Whether one of those messages says why this node does not reach `node`.
 bool explains_silence(const HealthView& view, const HealthView::Node& node);

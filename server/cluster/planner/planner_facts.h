@@ -24,7 +24,7 @@ struct PlannedNode {
   bool has_room = true;            // False: the node's disk is full.
   std::vector<NodeId> hears = {};  // The nodes that this one reaches.
   uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
-  Duration silent_for = 0;  // For so long neither the planning node nor a node that it reaches has heard this one.
+  Duration silent_for = 0;  // For this long neither the planning node nor a node that it reaches has heard this one.
   std::optional<std::string> zone = {};  // The zone that the node has reported.
   std::string machine = {};              // The machine that the node has reported together with its zone.
   bool on_probation = false;             // The node should lead no range, after recent faults. See NetworkDiagnosis.

@@ -1,4 +1,5 @@
-// How a cluster goes on after most copies of some ranges are lost for good (docs/operating/troubleshooting.md). Pure.
+// How a cluster goes on after most replicas of some ranges are lost permanently (docs/operating/troubleshooting.md).
+// Pure.
 //
 // The operator tells every surviving node which nodes are lost. A consensus group that has no majority without them
 // continues with its surviving voters. Each survivor then reports its replicas to the leader of the system range, which
@@ -19,7 +20,7 @@ namespace cairn::server {
 class RangeChangeOrders;
 
 struct SurvivingReplica {
-  // kUseless: the replica is empty, is damaged or has no vote.
+  // kUseless: the replica is empty, is corrupt or has no vote.
   enum class State : uint8_t { kUseless, kFollows, kLeads };
   State state = State::kUseless;
   // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
@@ -28,10 +29,10 @@ struct SurvivingReplica {
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas);
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes);
 
-// What a range loses if some nodes are declared lost for good, as far as the cluster's metadata tells.
+// What a range loses if some nodes are declared lost permanently, as far as the cluster's metadata tells.
 struct RangeLoss {
   RangeId range;
-  std::vector<NodeId> survivors;  // Empty: no copy survives, and the range begins again without data.
+  std::vector<NodeId> survivors;  // Empty: no replica survives, and the range begins again without data.
   std::string keyspace;
   std::string bounds;
 };
@@ -41,10 +42,10 @@ struct Losses {
   std::vector<std::string> others;  // The admin addresses of the other survivors.
   std::vector<NodeId> other_nodes;  // The same nodes, in the same order.
 };
-// Works out what declaring these nodes lost for good would cost. An error says why that is not allowed.
+// Works out what declaring these nodes lost permanently would cost. An error says why that is not allowed.
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts);
 
-// `given_up` are the nodes that the operator has declared lost for good. Returns true if the cluster's metadata does
+// `given_up` are the nodes that the operator has declared lost permanently. Returns true if the cluster's metadata does
 // not record all of them as lost yet.
 bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory);
 

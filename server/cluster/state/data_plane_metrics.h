@@ -10,7 +10,7 @@ namespace cairn::server {
 struct KeyspaceMetrics {
   uint64_t messages = 0;     // The replication messages that were sent to other nodes.
   uint64_t syncs = 0;        // The durable log writes for which a replica of the keyspace has waited.
-  uint64_t repairs = 0;      // Read repairs, delivered hints, rows changed by anti-entropy, and mended replicas.
+  uint64_t repairs = 0;      // Read repairs, delivered hints, rows changed by anti-entropy, and repaired replicas.
   uint64_t unavailable = 0;  // The commands that have found no quorum.
   uint64_t evicted = 0;      // The keys that ranges led here have evicted.
   LogPosition last_sync = {};
@@ -55,7 +55,7 @@ struct DataPlaneMetrics {
   Counter notice_gaps;  // How often frames with Pub/Sub messages or cache invalidations from another node were lost.
   DurationHistogram pace_waits[2];  // How long writes were slowed: [0] for local flushes, [1] for those of followers.
   Counter memory_stalls;            // How often writes stopped because the memtables took all their memory.
-  Counter repairs;                  // The damaged replicas that were mended.
+  Counter repairs;                  // The corrupt replicas that were repaired.
 };
 
 }  // namespace cairn::server

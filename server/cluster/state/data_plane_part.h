@@ -1,4 +1,4 @@
-// What every part of the data plane is given, beside the other parts that it uses.
+// The base class of the data plane's components. It holds the references that they all need.
 #pragma once
 
 #include "server/call/loop.h"

@@ -20,7 +20,7 @@ struct IndexRecord {
     uint32_t id_before_changes = 0;      // The id that the index had before its first FT.ALTER, or 0.
     std::string failure_of_change = {};  // Why the last FT.ALTER was undone, or empty.
 
-    // A drop names this id, so that it meets its index in spite of an FT.ALTER.
+    // An id that FT.ALTER does not change. A request to drop the index uses it, in case the index is altered meanwhile.
     uint32_t lasting_id() const { return id_before_changes != 0 ? id_before_changes : definition.id; }
   };
   uint64_t version = 0;  // The version of the catalog. It rises when an index is made, altered or dropped, or fails.

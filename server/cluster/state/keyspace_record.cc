@@ -58,7 +58,8 @@ std::string KeyspaceRecord::encode() const {
   put_u8(out, kKeyspaceRowVersion);
   put_bytes(out, strategy ? storage::to_string(*strategy) : std::string_view());
   put_bytes(out, compression ? storage::to_string(*compression) : std::string_view());
-  const bool has_limit = limit != SizeLimit() || !leader_zones.empty();  // Each field needs those before it.
+  // Optional fields are positional, so a later one forces all earlier ones to be written.
+  const bool has_limit = limit != SizeLimit() || !leader_zones.empty();
   const bool has_tail = window_ms != 0 || retention_ms != 0 || ranges_min != 0 || has_limit;
   const bool plain = replication == Replication() && !has_tail;
   if (!rebalancing && replication_factor == 0 && name.empty() && plain) return out;

@@ -248,7 +248,7 @@ std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) con
   return unfit;
 }
 
-// A restart ends a probation, since it may have mended the cause.
+// A restart ends a probation, since it may have repaired the cause.
 void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& unfit,
                                          const std::map<NodeId, LinkView>& views, Duration first_probation) {
   for (const NodeId node : unfit) probations_.try_emplace(node);

@@ -58,8 +58,8 @@ class NetworkDiagnosis {
   // as the members are known.
   void follow_briefing(Instant now, NodeId self, bool all_have_told);
   bool briefed() const { return briefed_at_.has_value(); }
-  // Whether a node that was briefed just now has signs that this other node, or this link between two others, is ill.
-  // The fault may have lasted for long, although this node has not yet had the time to confirm it.
+  // Whether a node that was briefed just now has signs that this other node, or this link between two others, is
+  // faulty. The fault may have lasted for long, although this node has not yet had the time to confirm it.
   bool doubts(NodeId node) const {
     return is_newcomer_ && node != self_ && (nodes_.seen.contains(node) || older_probations_.contains(node));
   }
@@ -88,7 +88,7 @@ class NetworkDiagnosis {
   };
   struct Probation {
     Incarnation life;
-    Instant ill_at = 0;  // When the node was last found ill.
+    Instant ill_at = 0;  // When the node was last found faulty.
     Duration length = 0;
     bool ill = false;
     bool was_slow = false;  // The node itself was found slow, and not only a link of it.

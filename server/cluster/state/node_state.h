@@ -55,22 +55,22 @@ struct NodeState final : consensus::LivenessView {
   bool directory_loaded = false;
   std::map<NodeId, PeerReport> liveness;
   NetworkDiagnosis network;  // NetworkMonitor writes it.
-  LoopFindings findings;     // What the links were last told of the data connections. PathProber writes it.
+  LoopFindings findings;     // The latest results of probing the data connections. PathProber writes them.
   Outcomes outcomes;         // OutcomeMonitor writes it.
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   ClusterWallClock time;
   FullDisks full;
   std::set<NodeId> slow_disks;  // The nodes whose disks are slow or hang. NodeHealthMonitor writes it.
-  // For each peer that has reported its health, the ranges whose copies there have lost their rows.
+  // For each peer that has reported its health, the ranges whose replicas there have lost their rows.
   std::map<NodeId, std::set<RangeId>> damaged_copies;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
 
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
-  // An idle node of a large cluster sends each periodic frame to a peer only in one of so many rounds, so that it sends
-  // about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.
+  // An idle node of a large cluster sends each periodic frame to a peer only in one of this many rounds, so that it
+  // sends about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.
   uint32_t rest_rounds() const {
-    constexpr size_t kRoundsMax = 16;  // Otherwise a cut between two nodes would stay unnoticed for too long.
+    constexpr size_t kRoundsMax = 16;  // With more, a broken link would stay unnoticed for too long.
     const size_t peers = std::max<size_t>(directory.nodes().size(), 1) - 1, full_rate = options.link.full_rate_peers;
     if (peers <= full_rate || level() < kRestingLinksLevel) return 1;
     return static_cast<uint32_t>(full_rate == 0 ? kRoundsMax
@@ -79,7 +79,8 @@ struct NodeState final : consensus::LivenessView {
   bool has_room(NodeId node, Instant now) const {
     return node == identity.node ? !full.own : !FullDisks::holds(full.disks, node, now);
   }
-  // Such a copy acknowledges entries for a while, but it can stand in for no other copy.
+  // Whether the node has reported its replica as corrupt. Such a replica acknowledges entries for a while, but cannot
+  // replace a healthy one.
   bool is_damaged(NodeId node, RangeId range) const {
     const auto found = damaged_copies.find(node);
     return found != damaged_copies.end() && found->second.contains(range);
@@ -90,12 +91,13 @@ struct NodeState final : consensus::LivenessView {
     return found == liveness.end() ? kUnknown : found->second.liveness;
   }
   bool reaches(NodeId node) const { return node == identity.node || peer(node).reachable; }
-  // The node runs. It may be unreachable all the same.
+  // Whether heartbeats of the node arrive. It may still be unreachable for data.
   bool hears(NodeId node) const {
     const auto found = liveness.find(node);
     return node == identity.node || (found != liveness.end() && found->second.heard());
   }
-  // A peer's own word counts too. It hands its leaderships away, and this node may have started after the fault.
+  // Whether the node should lead no range, by the local diagnosis or by its own report. The report matters if this node
+  // started after the fault.
   bool on_probation(NodeId node) const {
     const auto found = liveness.find(node);
     return network.on_probation(node) || (found != liveness.end() && found->second.heard() && found->second.findings &&

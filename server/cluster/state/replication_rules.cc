@@ -58,7 +58,7 @@ std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint3
 }
 
 std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level) {
-  constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven copies.
+  constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven replicas.
   const std::vector<std::string>& zones = record.leader_zones;
   if (zones.empty()) return {};
   if (level < kLeaderZonesLevel) return level_too_low("leader_zones", kLeaderZonesLevel);

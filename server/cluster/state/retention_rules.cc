@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kWindowsMax = 1000;  // in one retention: each is an open file in every replica
+// The limit of time windows per retention period. Each costs every replica an open file.
+constexpr uint64_t kWindowsMax = 1000;
 }  // namespace
 
 std::string retention_objection(const KeyspaceRecord& record, bool retained, uint32_t level) {

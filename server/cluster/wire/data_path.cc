@@ -9,14 +9,15 @@ namespace {
 constexpr Duration kDataSilenceMax = kSecond;  // TCP repeats a lost packet twice within this time.
 constexpr Duration kProbeLateAfter = 400 * kMillisecond;
 // TCP moves one window in each round trip, so a distant path carries less without being faulty. A path that moves
-// four packets in that time is busy rather than ill.
+// four packets in that time is busy rather than faulty.
 constexpr uint64_t kBusyWindowBytes = 6000;
 constexpr Duration kBusyRoundTripMin = 3 * kMillisecond;
 constexpr uint64_t kSocketBufferBytes = 800'000;  // This many bytes may still be in socket buffers ahead of a probe.
 constexpr uint64_t kProvingBytes = 64U << 10U;  // Receiving this many bytes proves that full-sized packets get through.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
-constexpr Duration kBlockedSideInterval = 15 * kSecond;  // Each probe that fails costs the commands under way a retry.
+constexpr Duration kBlockedSideInterval =
+    15 * kSecond;  // Each probe that fails costs the commands in progress a retry.
 constexpr Duration kSideBlockedAfter = 2 * kSecond;
 constexpr size_t kAwaitedProbesMax = 256;
 

@@ -23,8 +23,8 @@ class DataPath {
     Traffic traffic;               // The bytes sent and received on Channel::kData.
     uint64_t side_bytes = 0;       // The traffic of Channel::kBulk and Channel::kLarge, which share the bandwidth.
     Duration distance = 0;         // The shortest round trip of a heartbeat.
-    Duration interval = 0;         // The time between two probes while all is well.
-    Duration padded_interval = 0;  // The time between two padded probes while all is well.
+    Duration interval = 0;         // The time between two probes while all is healthy.
+    Duration padded_interval = 0;  // The time between two padded probes while all is healthy.
     // Nothing can be expected of the peer now: a range loop lags, heartbeats do not pass, or its build has no probes.
     bool excused = false;
     bool misses_our_data = false;       // The peer reports that it gets this node's heartbeats, but not its data.

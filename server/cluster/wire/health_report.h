@@ -1,5 +1,5 @@
 // What a node says to all others about once a second: whether its disk has room, its clock, the ranges that it leads
-// and how their copies are (docs/internals/formats/peer.md). An idle node of a large cluster repeats it less often.
+// and how their replicas are (docs/internals/formats/peer.md). An idle node of a large cluster repeats it less often.
 #pragma once
 
 #include <cstdint>
@@ -17,14 +17,14 @@ namespace cairn::server {
 
 enum class CopyState : uint8_t {
   kWhole = 0,
-  kUnreachable = 1,  // The leader does not hear the copy's node.
-  kLagging = 2,      // The copy has lacked a log entry for some seconds.
-  kSnapshot = 3,     // The copy waits for a snapshot or receives one.
+  kUnreachable = 1,  // The leader does not hear the replica's node.
+  kLagging = 2,      // The replica has lacked a log entry for some seconds.
+  kSnapshot = 3,     // The replica waits for a snapshot or receives one.
   kDamaged = 4,
-  kFull = 5,      // The copy's node has no disk space.
-  kReadOnly = 6,  // The copy cannot write its memtables to its disk.
-  kOther = 7,     // The copy is unusable in a way that only a later version knows.
-  kHalted = 8,    // The copy is the elected leader, but has taken no commands for some seconds.
+  kFull = 5,      // The replica's node has no disk space.
+  kReadOnly = 6,  // The replica cannot write its memtables to its disk.
+  kOther = 7,     // The replica is unusable in a way that only a later version knows.
+  kHalted = 8,    // The replica is the elected leader, but has taken no commands for some seconds.
 };
 
 struct TlsFacts {
@@ -42,17 +42,17 @@ struct HealthReport {
   };
   // Ranges whose voters are on the same nodes and in the same states. Thousands of ranges need only a few such entries.
   struct Group {
-    std::vector<Copy> copies;  // The leader's own copy is among them.
+    std::vector<Copy> copies;  // The leader's own replica is among them.
     std::vector<RangeId> ranges;
     friend bool operator==(const Group&, const Group&) = default;
   };
-  struct Lag {  // The largest lag of one node's copies, over all ranges that the sender leads.
+  struct Lag {  // The largest lag of one node's replicas, over all ranges that the sender leads.
     NodeId node;
     uint64_t entries = 0;
-    uint64_t ms = 0;  // For how long the copies have lagged.
+    uint64_t ms = 0;  // For how long the replicas have lagged.
     friend bool operator==(const Lag&, const Lag&) = default;
   };
-  struct Unwell {  // The sender's own copies that are in one bad state.
+  struct Unwell {  // The sender's own replicas that are in one bad state.
     CopyState state = CopyState::kDamaged;
     std::vector<RangeId> ranges;
     friend bool operator==(const Unwell&, const Unwell&) = default;

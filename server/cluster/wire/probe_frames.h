@@ -33,7 +33,7 @@ struct Findings {
   // The extra latency that the node sees on most of its links, or that its own pauses cause. See UsualDelay.
   Duration delay = 0;
 
-  // The findings travel with the heartbeats, because the data channel may be what is ill.
+  // The findings travel with the heartbeats, because the data channel may be what is faulty.
   std::string encode() const;  // FrameKind::kFindings
   // Ignores any bytes after the known fields, because a later version may add fields.
   static std::optional<Findings> decode(std::string_view frame);

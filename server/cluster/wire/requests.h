@@ -23,9 +23,9 @@ struct Request {
     // that number instead.
     kMove,
     kTransfer,      // Gives the leadership of `range` to `node`.
-    kDrain,         // `node` gives its leaderships away, and keeps its copies.
+    kDrain,         // `node` gives its leaderships away, and keeps its replicas.
     kResume,        // Ends the drain or the decommission of `node`.
-    kDecommission,  // `node` gives all its copies away, and leaves for good.
+    kDecommission,  // `node` gives all its replicas away, and leaves permanently.
     // In the next three requests, `text` is an encoded KeyspaceRecord. A change takes its settings and adds its prefix
     // rules. A deletion uses only its name.
     kCreateKeyspace,

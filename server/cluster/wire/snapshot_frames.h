@@ -55,7 +55,7 @@ struct SnapshotResumeFrame {
   static std::optional<SnapshotResumeFrame> decode(std::string_view frame);
 };
 
-// A replica that is blank or has damaged files asks its leader for a snapshot with this frame. The only answer is a
+// A replica that is blank or has corrupt files asks its leader for a snapshot with this frame. The only answer is a
 // SnapshotBeginFrame, so the replica asks again until one comes.
 struct SnapshotRequestFrame {
   RangeId range;

@@ -16,8 +16,8 @@
 
 namespace cairn::server {
 
-// Thread safety: on the loop of `Next`. One read and one write may be under way; their handlers keep this object alive,
-// and it does not move meanwhile. A failure of TLS is the error connection_aborted, and failure() tells more.
+// Thread safety: on the loop of `Next`. One read and one write may be in progress; their handlers keep this object
+// alive, and it does not move meanwhile. A failure of TLS is the error connection_aborted, and failure() tells more.
 template <class Next>
 class TlsLayer {
  public:

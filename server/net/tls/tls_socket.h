@@ -1,4 +1,4 @@
-// Between a TlsStream and a socket, without waiting: for the loops that make their own system calls.
+// Non-blocking reads and writes of a TlsStream on a socket, for the event loops that make their own system calls.
 #pragma once
 
 #include <sys/uio.h>

@@ -42,7 +42,8 @@ void DataPlane::end_turn() {
 
 void DataPlane::tick(Instant now) {
   timed_writer_.look(now);
-  if (!storage().log_moves()) log().flush();  // records that nobody has asked to write are no fault of the disk
+  // Flush buffered records, so that their wait is not mistaken for a stalled disk.
+  if (!storage().log_moves()) log().flush();
   range_store_.tick(now);
   driver_.touch_those_with_orders();
   routing_.tick();

@@ -9,8 +9,8 @@
 
 namespace cairn::server {
 
-// It joins the owners of three folders (RangeStore, Routing, Coordination), hands them the events of its data transport
-// and of its node, and says in which order they end a turn. Thread safety: on its loop.
+// Owns RangeStore, Routing and Coordination, passes them the events of the transport and of the node, and fixes the
+// order of their work at the end of each event loop iteration. Thread safety: on the range loop.
 class DataPlane final : public TransportEvents, private RangeStoreHost {
  public:
   // The references outlive the data plane.

@@ -1,4 +1,4 @@
-// What a node exchanges with other nodes.
+// The part of DataPlane that dispatches frames from peers, and handles lost connections.
 #include <algorithm>
 #include <utility>
 
@@ -104,26 +104,29 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   auto message = consensus::decode_message(consensus->message);
   Replica* replica = message ? ranges().addressed(from.node, *consensus, *message) : nullptr;
   if (replica == nullptr || replica->convergent()) return;
-  // The appends of a slow leader may trickle in for minutes, and each would put the election off.
+  // Ignore a slow leader that is being deposed. Its appends may trickle in for minutes, and each would postpone the
+  // election.
   if (node_.network.of(from.node) == Ailment::kSlow && !node_.reaches(from.node) && !replica->is_elected()) return;
   auto* append = std::get_if<consensus::AppendRequest>(&*message);
-  // An append can outlive its process. The follower would take the node's next process for the leader, and sleep.
+  // Drop an append from before the sender's restart. The follower would take the new process for the leader, and start
+  // no election.
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
-  // The beginning of the log is of another time, and maybe of other slots.
+  // An empty replica needs a snapshot. It cannot replay the log from the start, when the range may have had other
+  // slots.
   if (append != nullptr && append->prev_index.value == 0 && replica->blank())
     return snapshots().ask(*replica, from.node);
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
       !admission_.takes(*replica, *append)) {
     if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
-    append->entries.clear();  // it learns who leads, for its clients and for a snapshot
+    append->entries.clear();  // The empty append still tells the replica who leads.
   }
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]]
     traced.received(consensus->range, from.node, *message);
   replica->receive(from.node, std::move(*message));
 }
 
-// If the sender names itself, any answer of it may be lost, also one that this node was to pass on. Its connections
-// still stand, so what is kept for them stays.
+// Handles a RelayLostFrame. If the sender names itself, any of its replies may be lost, including those that this node
+// was to relay. Its connections are still open, so their state is kept.
 void DataPlane::on_relay_lost(NodeId from, NodeId to) {
   if (to != from) return range_router().forwarding().relay_lost(to, from);
   tell_of({.peer = from, .cause = PeerLoss::Cause::kUnreachable, .bulk = false});
@@ -155,7 +158,8 @@ void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) 
            is_lost(Channel::kBulk)});
 }
 
-// Routing comes first. What the others send in answer to the loss would else count as unsent too.
+// Routing is notified first. Otherwise commands that the other components send in reaction would be treated as lost
+// too.
 void DataPlane::tell_of(const PeerLoss& loss) {
   routing_.peer_lost(loss);
   if (loop_.stopped()) return;
@@ -175,7 +179,8 @@ void DataPlane::liveness_changed(NodeId peer, bool met) {
   range_store_.liveness_changed(peer, met);
 }
 
-// It does not go by the directory: a node that joins reaches its peers before it has their rows.
+// Uses the heartbeat state instead of the directory, because a joining node reaches its peers before it has their
+// records.
 void DataPlane::send_to_all(const std::string& frame) {
   for (const auto& [id, report] : node_.liveness) {
     if (report.liveness.reachable) sender_.send(id, frame);

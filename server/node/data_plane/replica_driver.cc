@@ -16,11 +16,12 @@
 
 namespace cairn::server {
 namespace {
-// The leader of the system range keeps it in memory only.
+// The interval for repeating the report that an order is complete. The leader of the system range keeps such reports
+// only in memory.
 constexpr Duration kTellAgainAfter = 100 * kMillisecond;
-constexpr size_t kKeysAtOnce = 200;               // expire in one range: about half a millisecond
-constexpr size_t kKeysPerTurn = 1000;             // in all
-constexpr Duration kNextTurn = 5 * kMillisecond;  // if there are more
+constexpr size_t kKeysAtOnce = 200;               // Keys that one range expires in one step, which takes about 0.5 ms.
+constexpr size_t kKeysPerTurn = 1000;             // Keys that all ranges together expire in one pass.
+constexpr Duration kNextTurn = 5 * kMillisecond;  // The pause between passes while expired keys remain.
 
 std::string configuration_line(const consensus::Configuration& configuration) {
   const auto list = [](std::string_view title, const std::vector<consensus::Member>& members) {
@@ -48,7 +49,7 @@ void ReplicaDriver::end_turns() {
     if (replica == nullptr) continue;
     replica->set_touched(false);
     if (!node_.directory.with_orders().empty()) pursue_order(*replica);
-    // While a log write is under way its successor gathers what is evaluated: one entry, message and sync for all.
+    // Group commit: while a log write is in progress, new writes are collected to share one entry, message and sync.
     const bool gather = store_.storage().log().writing();
     replica->end_turn(gather);
     if (gather && replica->has_unproposed()) gathering_.insert(range);
@@ -67,7 +68,7 @@ void ReplicaDriver::end_turns() {
 void ReplicaDriver::arm_deadline_timer() {
   if (loop_.stopped()) return;  // the timer would fire for ever, and the loop never end
   const Instant next = deadlines_.empty() ? kNever : deadlines_.begin()->first;
-  if (next >= deadline_armed_) return;  // an earlier wake-up finds this one
+  if (next >= deadline_armed_) return;  // An earlier timer is set already, and will arm this deadline.
   if (deadline_timer_ != 0) loop_.cancel(deadline_timer_);
   const Instant now = loop_.now();
   deadline_armed_ = next;
@@ -83,7 +84,8 @@ void ReplicaDriver::arm_deadline_timer() {
     for (RangeId range : due) {
       if (Replica* replica = store_.ranges().find(range)) replica->step(consensus::TimeReached{});
     }
-    // The turn's end goes on and sets the timer again: a log write here would split what the turn brings in two.
+    // The end of this loop iteration does the rest and re-arms the timer. A log write here would split the iteration's
+    // batch in two.
   });
 }
 
@@ -94,7 +96,7 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
     KeyspaceMetrics& counts = counters_of(replica->range());
     if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
   }
-  // What one of them does may write on, and inside of that more may get durable.
+  // Read the durable position anew for each replica, because a replica's reaction may advance it.
   for (Replica* replica : waiting) replica->log_durable(store_.storage().log().durable());
   store_.storage().on_log_durable(position);
   for (const RangeId range : gathering_) {
@@ -115,7 +117,7 @@ void ReplicaDriver::touch_those_with_orders() {
   }
 }
 
-// The order of the system range goes to the replica, and the system range hears when it is carried out.
+// Passes the range's pending move, split or merge to the replica, and reports its completion to the system range.
 void ReplicaDriver::pursue_order(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
@@ -136,7 +138,7 @@ void ReplicaDriver::pursue_order(Replica& replica) {
       done.encode());
 }
 
-// From the next range on, and around, so that a busy one does not hold up the others.
+// Visits the ranges round-robin, so that one with many expired keys does not starve the others.
 void ReplicaDriver::expire_keys() {
   size_t left = kKeysPerTurn;
   bool more = false;
@@ -200,7 +202,7 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
 }
 
 void ReplicaDriver::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) {
-  // Posted: the core is in the middle of a step.
+  // Deferred, because the consensus state machine is in the middle of a step.
   loop_.run_later([this, range = replica.range(), need] {
     if (Replica* replica = store_.ranges().find(range)) store_.snapshots().want(*replica, need);
   });
@@ -247,7 +249,7 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
 }
 
 void ReplicaDriver::replica_failed(Replica& replica, const Error& error) {
-  // Its log is whole: what it could not apply comes with a snapshot.
+  // Only the tablet is corrupt and the log is intact, so a snapshot can repair the replica.
   loop_.run_later([this, range = replica.range(), error] { store_.repairs().tablet_damaged(range, error); });
 }
 

@@ -104,7 +104,8 @@ void ReplicaReports::tick() {
   loop_.traces().tick();
 }
 
-// By the system range, and by the log here, which may know better.
+// Returns the nodes with a replica of the range, by the directory and by the local replica's configuration, which may
+// be newer.
 std::set<NodeId> ReplicaReports::holders(RangeId range) const {
   std::set<NodeId> nodes;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(range)) {

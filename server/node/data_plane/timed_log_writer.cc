@@ -6,10 +6,10 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kWriteIsLate = 50 * kMillisecond;
-constexpr Duration kWriteOfAByte = 20;  // nanoseconds: 50 MB a second
+constexpr Duration kWriteOfAByte = 20;  // The time that a write may take per byte, in nanoseconds (50 MB/s).
 constexpr Duration kWriteHangs = 2 * kSecond;
-constexpr Duration kDiskIsWellAfter = 10 * kSecond;  // without a late write
-// The whole process may have stood still.
+constexpr Duration kDiskIsWellAfter = 10 * kSecond;  // The disk counts as healthy after this long without a late write.
+// Caps on the lateness that one sample or one write adds, because the whole process may have been paused.
 constexpr Duration kLateALookMax = 100 * kMillisecond, kLateAWriteMax = kSecond;
 constexpr uint64_t kWholePercent = 100;
 }  // namespace
@@ -53,7 +53,7 @@ DiskPace DiskLatencyGauge::pace() const {
 }
 
 void TimedLogWriter::write(storage::File& file, uint64_t offset, std::string_view data, Done done) {
-  const std::shared_ptr<State> state = state_;  // `done` may destroy the watch
+  const std::shared_ptr<State> state = state_;  // Keep the state alive, because `done` may destroy this object.
   state->gauge.began(clock_.now(), data.size());
   state->in_call = true;
   writer_.write(file, offset, data,

@@ -15,9 +15,9 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kRoomForVotes = 128U << 10;
-constexpr uint64_t kLogBlockBytes = 4U << 10;  // The least that a write takes of the log.
+constexpr uint64_t kLogBlockBytes = 4U << 10;  // The minimum log space that a write uses.
 constexpr Duration kTrickleBurst = 250 * kMillisecond;
-constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks no more is not behind.
+constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks at most this many entries counts as caught up.
 constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
 }  // namespace
 
@@ -39,7 +39,8 @@ bool WriteAdmission::has_memory_for_large() const {
     pending += backlog.pending_bytes;
     writes_chunks = writes_chunks || backlog.writes_chunks;
   }
-  // Ranges that other nodes lead may keep the memtables above the budget: one large write goes on all the same.
+  // Allow one large write even above the memtable budget. Otherwise the writes of ranges that other nodes lead could
+  // starve it.
   const bool turn = storage_.store().memtable_bytes() < node_.options.store.memtable_budget_bytes || !writes_chunks;
   return turn && pending < node_.options.large_pending_bytes;
 }
@@ -52,7 +53,7 @@ DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions
 
 void WriteAdmission::resume() {
   if (!has_memory() && has_room()) return;
-  // From the next range on, and around: the first ones take what the pace lets through.
+  // Rotate the starting range, because the first ranges use up what the rate limit allows.
   const std::vector<Replica*> replicas = ranges_.attended(resumed_first_);
   for (Replica* replica : replicas) replica->resume_held();
   if (!replicas.empty()) resumed_first_ = replicas.front()->range();
@@ -65,7 +66,7 @@ double WriteAdmission::follower_write_delay(const Replica& replica) const {
                                        needed_copies(voters.size(), replica.shape().accept_quorum));
 }
 
-// The own flushes pace all ranges together, those of followers every range by itself.
+// Lagging local flushes throttle all ranges together. Lagging flushes on followers throttle each range separately.
 bool WriteAdmission::admits_writes(Replica& replica) {
   if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
     return false;
@@ -111,7 +112,8 @@ bool WriteAdmission::others_suffice(const Replica& replica) const {
          needed_copies(voters.size(), replica.shape().accept_quorum);
 }
 
-// Only the leader knows which followers keep up. Where it needs a full one, it takes those that lack least.
+// Only the leader knows which followers keep up. If its quorum needs followers with full disks, it sends entries to
+// those that are least behind.
 bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Message& message) const {
   if (!node_.full.any_log || range == kSystemRange) return false;
   const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
@@ -131,8 +133,8 @@ bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Messa
   return copies >= needed_copies(replica->core().configuration().voters.size(), replica->shape().accept_quorum);
 }
 
-// A full log has a quarter of a segment left. It is kept for what no majority can do without, and the last of it for
-// votes.
+// A full log still has a quarter of a segment free. That is reserved for entries that cannot commit without this
+// replica, and its last part for votes.
 bool WriteAdmission::takes(const Replica& replica, const consensus::AppendRequest& append) {
   if (!has_memory()) return false;
   const storage::SharedLog& log = storage_.log();
@@ -147,8 +149,8 @@ bool WriteAdmission::takes(const Replica& replica, const consensus::AppendReques
   return node_.full.deletions == DeletionRoom::kLeft || trickles(bytes);
 }
 
-// A follower whose room for deletions is used up takes one segment a second. Its flushes and compactions keep up with
-// that, and its leader still commits.
+// Rate-limits a follower that has used up its disk space for deletions to one log segment per second. Its flushes and
+// compactions keep up with that, and its leader can still commit.
 bool WriteAdmission::trickles(uint64_t bytes) {
   const Instant now = loop_.now();
   if (trickled_until_ > now + kTrickleBurst) return false;

@@ -46,7 +46,7 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.
   bool pacing_ = false;          // A timer will call resume().
-  Instant trickled_until_ = 0;   // The entries that were taken in a trickle have used up the time until then.
+  Instant trickled_until_ = 0;   // The rate limit for appends on a full disk is used up until this time.
   RangeId resumed_first_;        // The next pass of resume() begins after this range.
 };
 

@@ -101,7 +101,7 @@ void NetworkMonitor::follow_links() {
   }
 }
 
-// Whether the node leads a range in which most voters are well and could do without it.
+// Whether the node leads a range in which most voters are healthy and could do without it.
 bool NetworkMonitor::leads_in_vain(NodeId node) const {
   const auto is_well = [&](const consensus::Member& voter) {
     return state_.reaches(voter.node) && state_.network.of(voter.node) == Ailment::kNone;

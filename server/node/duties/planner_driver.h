@@ -1,5 +1,5 @@
 // Asks the planner what to do while this node leads the system range, and does it. Answers the requests of operators.
-// Invariant: at most one write to the system range is under way, and nothing is planned meanwhile.
+// Invariant: at most one write to the system range is in progress, and nothing is planned meanwhile.
 #pragma once
 
 #include <deque>
@@ -44,7 +44,7 @@ class PlannerDriver : NodePart {
   Planner planner_;
   bool writing_ = false;
   bool later_ = false;
-  bool checking_ = false;  // A search for keys with the prefix of a new rule is under way.
+  bool checking_ = false;  // A search for keys with the prefix of a new rule is in progress.
   struct Checked {
     Term term;
     KeyspaceId keyspace;

@@ -18,9 +18,9 @@ class ScrubScheduler : NodePart {
 
   void load();  // Reads from disk when the last scrub of all replicas ended.
   void tick();
-  // Checks the SSTables of these replicas. False: a scrub is under way.
+  // Checks the SSTables of these replicas. False: a scrub is in progress.
   bool start(const std::vector<RangeId>& ranges);
-  bool cancel();  // false: none is under way
+  bool cancel();  // false: none is in progress
   storage::ScrubStatus status() const;
 
  private:

@@ -15,7 +15,7 @@
 namespace cairn::server {
 namespace {
 
-// Most clients find another node by themselves as soon as their connection breaks, and ioredis gives up for good if
+// Most clients find another node by themselves as soon as their connection breaks, and ioredis gives up permanently if
 // +switch-master reaches it during that search. So every message waits this long, which also keeps them in order.
 constexpr Duration kAnnouncementDelay = kSecond;
 // Keys are served even if the system range has no majority. So after this time each sentinel chooses a successor by the
@@ -122,7 +122,7 @@ SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
     return other == id || std::ranges::count(state_.liveness.at(id).reachable, other) != 0;
   };
   if (!is_with_majority(hears)) return State::kDown;
-  // A node that has just started may have heard an ill node first.
+  // A node that has just started may have heard a faulty node first.
   if (!is_self && !state_.network.has_judged(id)) return State::kUnseen;
   // TLS clients cannot connect to a node whose certificate has expired, so it is the last resort, like a drained one.
   if (health_.tls(id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;

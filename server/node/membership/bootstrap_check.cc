@@ -11,9 +11,10 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kFoundingPause = 100 * kMillisecond;  // between two rounds of questions
-constexpr size_t kRoundsALine = 100;                     // of the log
-constexpr Duration kFounderYields = 5 * kSecond;         // longer than a round
+constexpr Duration kFoundingPause = 100 * kMillisecond;  // The pause between two polls of the --join addresses.
+constexpr size_t kRoundsALine = 100;                     // A log line is written once in this many polls.
+// How long a node defers to another one that is about to create the cluster. It is longer than one poll.
+constexpr Duration kFounderYields = 5 * kSecond;
 constexpr Duration kClusterIsNew = 3600 * kSecond;
 }  // namespace
 
@@ -70,12 +71,14 @@ void BootstrapCheck::decide(const Round& round) {
   loop_.run_after(kFoundingPause, [this] { ask(); });
 }
 
-// Only a node that would found asks without a cluster. Of two that ask each other, the one with the lower uuid founds.
+// A caller without a cluster id is also about to create a cluster. Of two such nodes, the one with the lower uuid does
+// so.
 void BootstrapCheck::asked_by(const LifeFrame& frame) {
   if (frame.cluster.empty() && frame.uuid < state_.identity.uuid) yields_until_ = loop_.now() + kFounderYields;
 }
 
-// A cluster that has grown and serves is never stopped by a stray node that remembers an address.
+// Only a newly created cluster stops. An established one must not be stopped by a stray node that remembers this
+// address.
 void BootstrapCheck::claimed(const std::string& cluster, NodeId caller, NodeId wanted) {
   const bool established = state_.directory.nodes().size() > 1 && !state_.directory.ranges().empty();
   if (loop_.now() >= new_until_ || established || cluster == state_.identity.cluster) return;
@@ -86,7 +89,7 @@ void BootstrapCheck::claimed(const std::string& cluster, NodeId caller, NodeId w
       "node "
       "{} over there and remove {}",
       caller.value, to_hex(cluster), wanted.value, state_.options.data_dir, wanted.value, claim_path());
-  // Otherwise a service manager would start it again, and it would serve.
+  // Record the claim on disk. Otherwise a service manager would restart the node, and it would serve an empty database.
   if (const auto saved = storage::write_file_atomic(*env_.fs, claim_path(), why); !saved) {
     loop_.note(LogLevel::kError, "CLAIMED could not be written: " + to_string(saved.error()));
   }

@@ -19,7 +19,8 @@ namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
 constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
-constexpr Duration kUnansweredTold = 3 * kSecond;  // a node that waits to join asks more often
+// How long the status names a joining node's unreachable address. The node retries more often than this.
+constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
 
 std::string refusal_frame(std::string cluster, std::string why) {
@@ -29,8 +30,8 @@ std::string refusal_frame(std::string cluster, std::string why) {
   return reply.encode();
 }
 
-// The record of a member or a new node with what it has announced, as far as the cluster's level can hold that. The
-// name is the one that it asks for, unless its present name stands for that.
+// Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
+// the name that it asks for, unless it already has that name with its number appended.
 NodeRecord record_after(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
@@ -123,7 +124,7 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
   addresses_accepted_ = true;
   state_.identity.node = answer->node;
   state_.identity.cluster = answer->cluster;
-  // Its clients need not wait for the directory to learn it.
+  // The answer has the cluster's format level, so clients need not wait until the directory is loaded.
   (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) hint(id).address = address;
@@ -137,14 +138,14 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
              fmt::format("joined cluster {} as node {}", to_hex(state_.identity.cluster), state_.identity.node.value));
 }
 
-// Once: the same answer comes many times a second.
+// Logs each complaint about this node's address only once, because the request is retried many times a second.
 void ClusterJoin::tell_of_wrong_address(const Error& answer) {
   const JoinRefusal refusal = parse_join_refusal(answer.message);
   if (refusal != JoinRefusal::kWrongAddress && refusal != JoinRefusal::kStillAtOldAddress) return;
   if (std::exchange(wrong_address_, answer.message) != answer.message) loop_.note(LogLevel::kWarn, answer.message);
 }
 
-// From here on the others hear of this life.
+// Starts acting as a member. From here on, peers see this incarnation of the node.
 Result<void> ClusterJoin::take_part(Arrival arrival) {
   CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
@@ -171,7 +172,8 @@ void ClusterJoin::announce() {
   settle_copy();
 }
 
-// From here on another name makes a copy of this copy.
+// Makes the name of a restored cluster final. From now on, `cairnd restore` with another name creates a further cluster
+// instead of correcting the name.
 void ClusterJoin::settle_copy() {
   if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign()) {
@@ -234,9 +236,8 @@ NodeAddresses ClusterJoin::own_addresses() const {
 
 bool ClusterJoin::announces_name() const { return state_.level() >= kNodeNamesLevel && !state_.options.name.empty(); }
 
-// A node that was restarted with other addresses than the system range has of it says so to one member after the other,
-// until its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for
-// its peers may be unable to tell it.
+// After a restart with new addresses, the node announces them to one member after another until its record is updated.
+// It also does so while it does not know its record, since its peers may be unable to reach it.
 void ClusterJoin::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
@@ -300,7 +301,8 @@ void ClusterJoin::announce_addresses() {
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
 
-// The node that it takes for the leader of the system range may have been deposed by one that it does not hear.
+// Reaching the presumed leader of the system range is not enough, because an unreachable node may have replaced it. So
+// all members must be reachable.
 bool ClusterJoin::hears_the_cluster() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return data_plane_.leads_system() ||
@@ -352,8 +354,8 @@ void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
   serve_move(frame, *known, std::move(done));
 }
 
-// A member that has moved gets no address at which another node answers. A copy of it gets none while the member itself
-// is still there.
+// Handles a member's change of address. It is refused if another node answers at the new address, or if a different
+// process of the same member still answers at the old one.
 void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   const std::string old = known.addresses.peer;
@@ -361,7 +363,7 @@ void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Tr
     if (now && now->uuid != frame.uuid) return (*answer)(address_taken(frame, *now));
     who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
       const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
-      // The same process may have two addresses, say a number and a name.
+      // One process may answer at both addresses, such as an IP address and a host name.
       if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
       if (!now) {  // Most likely it is the member itself, which names a wrong address.
         const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
@@ -382,7 +384,8 @@ void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
-    // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
+    // The first release does not answer this identity check. It can join only at the first format level, where it
+    // replaces no member.
     if (there || state_.directory.level() < kRejoinLevel) return answer_join(frame, std::move(*answer), true);
     note_unanswered(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
@@ -390,7 +393,8 @@ void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
   });
 }
 
-// The address of a member is refused for good. Otherwise a name may still lead to the machine that had it before.
+// The recorded address of another member is refused permanently. Any other conflict may be retried, because a DNS name
+// may still point to its previous machine.
 Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const {
   const NodeRecord* owner = state_.directory.node_by_uuid(there.uuid);
   if (owner == nullptr || owner->addresses.peer != frame.addresses.peer) {
@@ -419,7 +423,7 @@ std::string ClusterJoin::ask_other() const {
 
 void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  // A member that has moved, or moved back, may be needed to write its record. So what it says counts before that.
+  // Use the announced address before it is recorded, because the system range may need this member's vote to record it.
   if (known != nullptr && known->id != state_.identity.node && frame.cluster == state_.identity.cluster &&
       (known->addresses.peer != frame.addresses.peer || announced_.contains(known->id))) {
     announced_[known->id] = {known->addresses.peer, frame.addresses};
@@ -437,11 +441,13 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
   if (known == nullptr && !called_back) return call_back(frame, std::move(done));
-  if (planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
+  // Joins are recorded one at a time, so that a retry cannot add the node twice.
+  if (planner_.writing()) return done(ask_other());
   admit(std::move(record), std::move(done));
 }
 
-// A new node at the address of a member has taken its place: that one's disk is lost.
+// Records the node in the system range. A new node at the address of an existing member replaces it, on the assumption
+// that the member has lost its disk.
 void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;

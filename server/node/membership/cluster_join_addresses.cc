@@ -1,7 +1,6 @@
-// Where this node calls its peers. Rows of the system range do not suffice: a node gets newer rows only if its answers
-// reach their leader, which may be the one that has moved. Nor do rows, answers and announcements show which of two
-// addresses is newer. So each of them is a reason to look, and an address gives way only to one at which the peer
-// answers.
+// Tracks the addresses at which this node dials its peers. The system range is not enough: a node gets updates only if
+// it reaches the leader, which may be the node that has moved. Nor does any source show which of two addresses is
+// newer. So a new address is probed first, and is used only if the peer answers there.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -17,8 +16,8 @@ constexpr Duration kCheckAddressesPause = kSecond;
 constexpr Duration kSlowLinkPatience = 10 * kSecond;
 }  // namespace
 
-// Members of a restored copy find each other through any that they know: they remember no addresses, and their records,
-// if they have them yet, hold void ones.
+// Takes peer addresses from a member's answer. That is how the nodes of a restored cluster find each other, since they
+// have no saved addresses and their records have those of the original cluster.
 void ClusterJoin::learn(const JoinReplyFrame& answer) {
   if (answer.cluster != state_.identity.cluster) return;
   bool news = false;
@@ -38,7 +37,8 @@ void ClusterJoin::check_addresses() {
   if (move_unsaved_) save_hints();
 }
 
-// It changes nothing if in doubt. Whoever has named the address names it again.
+// Probes `address`, and switches to it if the node has moved there. An inconclusive probe changes nothing, because the
+// address will be reported again.
 void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy named_by) {
   const auto known = std::ranges::find(peers_, node, &PeerHint::node);
   if (node == state_.identity.node || address.empty() || known == peers_.end() || known->address.empty() ||
@@ -51,9 +51,11 @@ void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy name
       return void(looking_.erase({before.node, address}));
     const auto at_old = [this, before, address, named_by, now = *there](const std::optional<LifeReplyFrame>& old) {
       looking_.erase({before.node, address});
-      if (hint(before.node) != before) return;  // the answers may be those of an earlier life
+      // The peer has restarted or moved meanwhile, so the answers may be outdated.
+      if (hint(before.node) != before) return;
       const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
-      // One process may have two addresses, and chooses between them itself. A second process is a copy.
+      // If one process answers at both addresses, only that process may choose between them. A second process runs on a
+      // copied data directory, and is ignored.
       if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) follow(before.node, address);
     };
     // The way to the old address may be as slow as that to the new one.
@@ -94,7 +96,8 @@ PeerHint& ClusterJoin::hint(NodeId node) {
 
 void ClusterJoin::save_hints() {
   if (const auto saved = save_peers(*env_.fs, state_.options.data_dir, peers_); !saved) {
-    return loop_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));  // a hint only
+    // The file is only a cache.
+    return loop_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));
   }
   move_unsaved_ = false;
 }
@@ -112,7 +115,7 @@ void ClusterJoin::update_peers() {
     if (!record.addresses.peer.empty()) addresses[id] = record.addresses.peer;
   }
   for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
-  // The first version does not say who it is. While a peer may run it, records and announcements hold unchecked.
+  // The first release does not answer identity probes. While a peer may run it, addresses are used without a probe.
   const bool checks = state_.level() > kFirstLevel;
   for (const PeerHint& peer : peers_) {
     if (!peer.address.empty() && (checks || !addresses.contains(peer.node))) addresses[peer.node] = peer.address;

@@ -1,4 +1,5 @@
-// Lives of nodes: an older copy of a directory, or a second process that is the same node, must not take part.
+// Checks the incarnations of nodes. A process must not act as a member if it runs on an outdated copy of a data
+// directory, or if another process has the same node identity.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,8 +19,8 @@ constexpr Duration kTellPause = kSecond;
 
 // What the peers answer to a restarted node before it takes part again.
 struct ClusterJoin::ReturnCheck {
-  std::string twin;   // where another process is this node; empty: nowhere
-  Incarnation newer;  // life of this node that its directory does not know; 0: none
+  std::string twin;   // The address of another process with this node's identity, or empty.
+  Incarnation newer;  // An incarnation of this node that peers have seen and its data directory has not, or 0.
 };
 
 LifeFrame ClusterJoin::own_life(bool takes_part) const {
@@ -43,7 +44,8 @@ Result<void> ClusterJoin::come_back() {
       inquire(addresses);
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
-    // Earlier versions did not note it apart. The rows of a restored copy name the original's.
+    // Older builds did not store the node's last address in IDENTITY, so read it from the system range. In a restored
+    // cluster, that has the address of the original node.
     Replica* system = data_plane_.system_replica();
     if (system == nullptr) return begin({});
     storage::FetchRequest request;
@@ -89,7 +91,8 @@ void ClusterJoin::decide(const ReturnCheck& check) {
   if (const auto adopted = take_part(Arrival::kRestart); !adopted) return env_.fatal(adopted.error());
 }
 
-// This life was none, so its number is free again: otherwise a copy that is started often enough would get ahead.
+// A refused start gives its incarnation number back. Otherwise an outdated copy would overtake the real node by being
+// started often enough.
 void ClusterJoin::refuse_start(const Error& why, Incarnation outlived) {
   if (!taking_part_) state_.identity.incarnation = state_.identity.incarnation.prev();
   state_.identity.outlived = outlived;
@@ -118,13 +121,13 @@ void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
                                                "{} after incarnation {}. It is refused",
                                                frame.node.value, frame.incarnation.value, reply.newer.value));
     } else if (frame.takes_part && !note_life(frame)) {
-      reply.node = {};  // so it tells its life again
+      reply.node = {};  // Without a node id in the reply, the peer repeats its announcement.
     }
   }
   done(reply.encode());
 }
 
-// False: PEERS does not have the address of this life yet.
+// Records a peer's incarnation. Returns false if the file PEERS does not have its current address yet.
 bool ClusterJoin::note_life(const LifeFrame& frame) {
   if (PeerHint& known = hint(frame.node); frame.life != known.life) {
     known.incarnation = frame.incarnation;
@@ -137,7 +140,7 @@ bool ClusterJoin::note_life(const LifeFrame& frame) {
   return address.empty() || (address == frame.address && !move_unsaved_);
 }
 
-// Every peer is told until it has answered that it knows this life and its address.
+// Announces this incarnation and its address to each peer, until that peer confirms them.
 void ClusterJoin::tell_life() {
   if (loop_.now() < tell_at_) return;
   tell_at_ = loop_.now() + kTellPause;
@@ -153,7 +156,7 @@ void ClusterJoin::tell_life() {
   }
 }
 
-// Of peers that do not tell their lives themselves: earlier versions.
+// Records the incarnations seen in heartbeats, for older builds that do not announce theirs.
 void ClusterJoin::note_lives() {
   if (loop_.now() < tell_at_) return;
   bool changed = false;

@@ -27,7 +27,8 @@ SurvivingReplica survivor_of(const Replica& replica, NodeId self) {
   return survivor;
 }
 
-// A node that was restarted without a leader does not know how far its log is committed. Its rows may be far behind it.
+// Returns the directory with all entries of the local log applied, committed or not. A node that restarted without a
+// leader does not know its commit index, so its applied state may be far behind.
 Directory with_whole_log(Directory directory, const Replica& system) {
   for (LogIndex index = system.applied().next(); const consensus::Entry* entry = system.core().held_entry(index);
        index = index.next()) {

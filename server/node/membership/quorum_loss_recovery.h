@@ -1,4 +1,4 @@
-// What a surviving node does when its operator declares other nodes lost for good (quorum_loss_planner.h).
+// What a surviving node does when its operator declares other nodes lost permanently (quorum_loss_planner.h).
 #pragma once
 
 #include <set>
@@ -17,7 +17,7 @@ class QuorumLossRecovery : NodePart {
       : NodePart(part), planner_(planner), joining_(joining) {}
 
   Result<Losses> losses(const std::set<NodeId>& lost) const;
-  // Declares the nodes lost for good. Requires: losses() has no objection.
+  // Declares the nodes lost permanently. Requires: losses() has no objection.
   Result<void> give_up(const std::set<NodeId>& lost);
   // Whether the operator has declared nodes lost on this node, and the cluster's metadata does not record that yet.
   bool recovers() const;

@@ -21,7 +21,7 @@ bool is_name(std::string_view text) {
          text.front() != '.';
 }
 
-// An identity is never made here.
+// load_identity() needs a Random only to create a new identity, which a restore never does.
 class NoRandom final : public Random {
  public:
   uint64_t next() override { return 0; }
@@ -29,7 +29,8 @@ class NoRandom final : public Random {
 
 std::string original_path(const std::string& data_dir) { return storage::join_path(data_dir, "ORIGINAL"); }
 
-// The id of the cluster that the directory has last served in. The file keeps it while IDENTITY has that of a copy.
+// Returns the id of the cluster in which the data directory last ran. It is saved in the file ORIGINAL, because
+// IDENTITY gets the id of the restored cluster.
 Result<std::string> keep_original(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
   const std::string path = original_path(data_dir);
   CAIRN_TRY(const bool exists, fs.exists(path));
@@ -103,7 +104,8 @@ Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& da
   CAIRN_TRY(copy.identity, load_identity(fs, data_dir, random, &fresh));
   if (copy.identity.node.value == 0) return empty;
   if (copy.identity.copy == name) return copy;
-  // The addresses go first: with the new id and the old addresses the copy would call the original.
+  // Clear the peer addresses first. After a crash in between, the restored node would otherwise dial the original
+  // cluster.
   CAIRN_TRY_VOID(save_peers(fs, data_dir, {}));
   CAIRN_TRY(const std::string original, keep_original(fs, data_dir, copy.identity));
   if (original != copy.identity.cluster) copy.corrected = copy.identity.copy;

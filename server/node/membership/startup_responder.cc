@@ -12,7 +12,7 @@ Incarnation newer_life(const PeerHint& known, const LifeFrame& asking) {
 void StartupResponder::on_call(std::string request, Transport::CallDone done) {
   const auto asking = LifeFrame::decode(request);
   if (!asking) return done(Error{ErrorCode::kUnavailable, "this node is loading its data"});
-  // Without a node id: nothing is remembered yet, so the other one has to ask again.
+  // The reply has no node id, which makes the caller ask again, because nothing can be recorded during startup.
   LifeReplyFrame reply{{}, identity_.uuid, identity_.cluster, {}, life_};
   const auto known = std::ranges::find(peers_, asking->node, &PeerHint::node);
   if (asking->cluster == identity_.cluster && known != peers_.end()) reply.newer = newer_life(*known, *asking);

@@ -12,7 +12,8 @@ bool CommandWriter::large_fits(const OwnedCommand& command) {
   return frame.bytes_max() <= kFrameBytesMax - kRelayHeaderMax;
 }
 
-// Only a command that may have scripts, or that shares its words, is taken apart.
+// The packed arguments are sent as they are. They are unpacked only if the command may contain scripts, or has no
+// packed form.
 void CommandWriter::send(const ForwardWay& way, const OwnedCommand& command, const Sending& sending) {
   const bool may_have_scripts = (command.spec()->flags & (kRunsScripts | kCarriesTransaction)) != 0;
   const bool packed = !command.packed_words().empty() && !may_have_scripts;

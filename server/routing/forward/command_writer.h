@@ -10,7 +10,7 @@ namespace cairn::server {
 // Thread safety: on the range loop.
 class CommandWriter {
  public:
-  // What one sending of a command has beside the command.
+  // The header fields of one attempt to send a command.
   struct Sending {
     uint64_t request = 0;
     RangeId range;
@@ -30,7 +30,7 @@ class CommandWriter {
   static bool large_fits(const OwnedCommand& command);
 
   Relay& relay_;
-  ForwardFrame frame_;  // It is kept for its memory.
+  ForwardFrame frame_;  // Reused for each command, to avoid allocations.
   SentScriptTexts texts_;
 };
 

@@ -16,7 +16,7 @@ namespace cairn::server {
 
 struct ForwardingMetrics {
   Counter forwarded;  // sent to another node
-  Counter refused;    // answered: not the leader
+  Counter refused;    // The receiver answered that it is not the leader.
   Counter expired;    // no leader, or no range, within cluster.wait_for_leader
   Counter doubted;    // the reply was lost, and a leader was asked for it
   Counter lost;       // nobody could tell the outcome
@@ -29,7 +29,7 @@ struct Destination {
     kRange,
     kUnknown,   // no range has its slot just now
     kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
-    kDeleted,   // its keyspace: the reply is kKeyspaceDeleted
+    kDeleted,   // Its keyspace was deleted: the reply is kKeyspaceDeleted
     kSplit,     // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
   };
   Kind kind = Kind::kRange;
@@ -39,19 +39,20 @@ struct Destination {
 class ForwardingHost {
  public:
   virtual ~ForwardingHost() = default;
-  // `range`: the one that the command was added for.
+  // Returns where the command has to run now. `range` is the one for which it was queued.
   virtual Destination destination(const OwnedCommand& /*command*/, RangeId range) { return {.range = range}; }
   virtual MemoryBudget& memory_budget() const { return MemoryBudget::or_unlimited(nullptr); }
   // Whether this node still coordinates an earlier command of the same connection on a convergent key of `command`.
   virtual bool is_behind(const OwnedCommand& /*command*/) const { return false; }
-  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }  // on a follower here
+  // Whether the connection has reads pending on the local follower of the range.
+  virtual bool reads_beside(uint64_t /*session*/, RangeId /*range*/) const { return false; }
   // The range takes no commands for a moment without having lost its leader: this node is that leader, or the range
   // splits, merges or has just been replaced. While all its nodes answer, it only passes from one leader to the next.
   virtual bool counts_as_led(RangeId /*range*/) const { return false; }
-  // This node leads the range and runs the command now. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool leads(RangeId range) = 0;
+  // Runs the command on the local leader. True: `reply` holds the answer; false: it comes by deliver().
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
-  // Who should get a command of the range; 0 = unknown, this node = it is about to lead (wait).
+  // Returns the node to which commands for the range are forwarded, or 0 if they have to wait.
   virtual NodeId leader_of(RangeId range) = 0;
   virtual void learn_leader(RangeId range, NodeId leader) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;

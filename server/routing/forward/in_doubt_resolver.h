@@ -15,7 +15,7 @@ namespace cairn::server {
 struct InDoubtQuery {
   RangeId range;
   InDoubtWrite doubt;
-  Consistency consistency = Consistency::kDefault;  // The answer waits for the copies that the write has demanded.
+  Consistency consistency = Consistency::kDefault;  // The answer waits for the replicas that the write has demanded.
   Instant deadline = 0;
   // Called once, in a later iteration of the event loop, and never with WriteStatus::kNotYet. The reply is empty for a
   // write that ran on the asking node, which has kept the reply itself.

@@ -16,7 +16,7 @@ namespace cairn::server {
 class LargeReplySender {
  public:
   static constexpr size_t kPieceBytes = 1u << 20;  // A longer reply is cut into pieces of this size.
-  // No further fragment of a reply is sent while so many bytes are queued for the peer.
+  // No further fragment of a reply is sent while this many bytes are queued for the peer.
   static constexpr uint64_t kAheadMax = 4u << 20;
 
   // Queues the reply to the peer's `request`, which came from the peer's connection `session`.

@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 
-// The number of a request has so many low bits for a counter. The bits above are the boot counter of the sending node.
+// The number of a request has this many low bits for a counter. The bits above are the boot counter of the sending
+// node.
 inline constexpr int kRequestBits = 40;
 
 // A stream is the commands of one connection of another node for one range. After one refusal, the stream is refused

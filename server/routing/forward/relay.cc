@@ -7,9 +7,10 @@
 
 namespace cairn::server {
 namespace {
-// The nodes notice the end of a node one after the other. Only later is a node that others hear one that is cut off.
+// A peer must be unreachable for this long before it is relayed to. Until then, others may only not have noticed its
+// death yet.
 constexpr Duration kCutOffAfter = kSecond;
-constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
+constexpr uint64_t kQueueMax = 64u << 20;  // Nothing more is relayed to a node for which this many bytes are queued.
 
 struct EncodedFrame {
   std::string_view bytes;
@@ -167,7 +168,7 @@ bool Relay::understands(NodeId node, uint64_t feature) const {
          (known->second.second & feature) != 0;
 }
 
-// Another life of the peer may be of another version.
+// A restarted peer may run another version.
 void Relay::command_came(const PeerIdentity& from) {
   const auto known = features_.find(from.node);
   if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
@@ -184,21 +185,22 @@ std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const Shared
     back_through_[relay->origin.node] = from.node;
     return relay;
   }
-  // One hop only. The sender is the origin: nobody speaks for others.
+  // Relay only frames that come straight from their origin, which limits a route to one relay.
   if (relay->origin.node == from.node) pass_on(from.node, *relay, frame);
   return std::nullopt;
 }
 
 void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
   const bool notices =
-      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+      // Notices always use the same channel, to stay in order.
+      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);
   const bool large = frame.size() > kLargeFrameBytes && !notices;
   const bool answer = is_answer_frame(relay.inner.view());
   const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {
     if (notices) return;  // their receiver notices the gap
-    // Who has sent the command has to know.
+    // Tell the origin of the command that the command or its reply was dropped.
     const NodeId sender = answer ? relay.to : from, other = answer ? from : relay.to;
     return sender_.send(sender, RelayLostFrame{other}.encode());
   }

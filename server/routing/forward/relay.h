@@ -44,7 +44,8 @@ class Relay : DataPlanePart {
 
   // Returns where a command for `to` goes first: `to` itself, or a peer that passes it on. 0: there is no route.
   NodeId hop_to(NodeId to) const;
-  // Returns where notices for `to` go first. A shun is only for elections and commands, and must lose no message.
+  // Like hop_to(), for Pub/Sub messages and invalidations. These must also reach a slow node that is briefly treated as
+  // dead to force an election.
   NodeId hop_for_notices(NodeId to) const;
   // Returns where an answer for `to` goes first. It takes the route by which the last command of `to` has come.
   NodeId hop_back(NodeId to) const;

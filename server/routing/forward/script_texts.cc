@@ -11,13 +11,13 @@ namespace cairn::server {
 namespace {
 constexpr size_t kShaBytes = 40;
 
-// A text, and the word of its command that has it.
+// A script's source text, and the index of the command argument that contains it.
 struct PlacedText {
   size_t word = 0;
   std::string_view sha, text;
 };
 
-// A script is a command of its own, or one of the commands that the words of an EXEC pack.
+// Finds the script texts that are worth caching, in a script command or in the commands of an EXEC.
 std::vector<PlacedText> texts_of(const CommandSpec& spec, Argv argv) {
   std::vector<PlacedText> texts;
   const auto add = [&texts](size_t word, Argv script) {

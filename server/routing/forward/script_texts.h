@@ -19,7 +19,7 @@
 namespace cairn::server {
 
 inline constexpr size_t kNamedTextBytesMin = 256;       // A shorter text travels with each of its commands.
-inline constexpr size_t kPeerTextBytesMax = 2U << 20U;  // A node keeps so many bytes of texts for each peer.
+inline constexpr size_t kPeerTextBytesMax = 2U << 20U;  // A node keeps this many bytes of texts for each peer.
 
 struct ScriptTextFrame {
   bool forgets_others = false;  // The receiver drops the texts that it has from this sender.
@@ -61,8 +61,8 @@ class SentScriptTexts {
 class ReceivedScriptTexts {
  public:
   void add(NodeId peer, const ScriptTextFrame& frame);
-  // Returns the words with their texts, of which it shares those that are whole words. Null: a text is missing, or a
-  // gap is malformed.
+  // Returns the arguments with the cached script texts put back. A text that is a whole argument is shared, not copied.
+  // Returns null if a text is missing or a gap is malformed.
   std::shared_ptr<LongCommand> fill(NodeId peer, Argv words, std::span<const ForwardWithoutTextsFrame::Gap> gaps) const;
   void forget(NodeId peer);
   size_t bytes() const { return bytes_; }

@@ -19,7 +19,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
  public:
   static constexpr Duration kSearchTime = 400 * kMillisecond;
   static constexpr uint64_t kRoundKeysMax = 50'000;
-  static constexpr uint64_t kGrowth = 8;  // The keys of a round differ from those of the last by this factor at most.
+  // The number of keys that one command examines changes by at most this factor from one to the next.
+  static constexpr uint64_t kGrowth = 8;
   static constexpr size_t kPageKeyBytes = size_t{1} << 20;
 
   KeySearch(std::shared_ptr<KeyReader> reader, WantedKeys wanted, uint64_t limit)
@@ -86,7 +87,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
     keys_.push_back(std::move(key));
   }
 
-  // These two return false if the round has brought too much. They have then taken nothing.
+  // take_in_order() and take_scanned() return false, and add no keys, if the reply is too large for the page.
   bool take_in_order(const PartialReply& reply) {
     if (reply.cut) return false;
     for (const PartialReply& item : reply.items) {

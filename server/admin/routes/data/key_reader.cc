@@ -28,7 +28,8 @@ std::string_view shown_type(std::string_view type) {
                                      : type;
 }
 
-// None: the key has gone, it is a JSON document, or its type is that of a later version.
+// Returns the command that gives the value's length. There is none for a deleted key, a JSON document or an unknown
+// type.
 std::optional<KeyReader::Command> length_command_of(const KeyDescription& key) {
   constexpr std::array<std::pair<std::string_view, std::string_view>, 8> kCommands{{{"string", "STRLEN"},
                                                                                     {"hash", "HLEN"},

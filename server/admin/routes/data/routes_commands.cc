@@ -1,4 +1,4 @@
-// Commands of clients over HTTP, for the console's box.
+// Runs Redis commands over HTTP, for the command prompt of the web console.
 #include <algorithm>
 
 #include "server/admin/data_routes.h"

@@ -14,16 +14,17 @@
 namespace cairn::server {
 namespace {
 constexpr std::string_view kProtobuf = "application/x-protobuf";
-// Together they leave 16 of the server's connections to operators.
+// These limits of concurrent requests leave 16 HTTP connections free for operators.
 constexpr size_t kRemoteWritesMax = 32, kRemoteReadsMax = 16;
-constexpr size_t kRemoteBytesMax = size_t{128} << 20;  // of unpacked bodies, for writes and for reads
+// The limit of decompressed request bodies in flight, for writes and for reads.
+constexpr size_t kRemoteBytesMax = size_t{128} << 20;
 
-// The requests of one route that are under way. Only the admin thread admits a request.
+// The requests of one route that are in progress. Only the admin thread admits a request.
 struct InFlight {
   std::atomic<size_t> requests = 0, bytes = 0;
 };
 
-// A request keeps its place until its work ends, even if the connection has given up.
+// Counts a request against the limits until its work ends, even if the client has disconnected.
 class RemoteCall {
  public:
   RemoteCall(const AdminSources& of, CallPointer call, AdminDone done, std::shared_ptr<InFlight> flight, size_t bytes)
@@ -144,7 +145,7 @@ void remote_read(const RemotePointer& call) {
                       [call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
 }
 
-// A sender of a later version or of zstd falls back after a 415.
+// Answers 415 for an unsupported protocol version or for zstd, which makes the sender fall back to a supported format.
 std::optional<Problem> refuse_format(const AdminRequest& request, bool writes) {
   const std::string type = ascii_lower(*request.header("content-type"));
   if (type.contains("proto=") && !type.contains("prometheus.writerequest") &&

@@ -18,7 +18,7 @@ constexpr size_t kElementBytesShown = 4U << 10;
 constexpr size_t kEntryFieldsShown = 100;
 constexpr size_t kGroupsShown = 100;
 constexpr uint64_t kValuePageBytes = 1U << 20;  // A page asks for fewer elements if they are long on average.
-constexpr size_t kUtf8TailMax = 3;              // So many bytes may follow the first one of a character.
+constexpr size_t kUtf8TailMax = 3;              // This many bytes may follow the first one of a character.
 
 // Where a page begins, written as "FIRST" or "FIRST-SECOND". `first` is an offset, an index or a time. For a hash and a
 // set it is the cursor of their scan, and `second` counts the elements of that reply that earlier pages have had. For a
@@ -45,7 +45,7 @@ struct ValueQuestion {
 struct ValuePage {
   json items = json::array();
   std::optional<ValuePosition> next;
-  json groups = nullptr;  // Only a stream has them.
+  json groups = nullptr;  // The consumer groups, if the value is a stream.
 };
 
 // The first `most` bytes, or a few less so that no character of UTF-8 is torn apart.
@@ -63,14 +63,14 @@ json excerpt_json(std::string_view text, uint64_t whole_bytes) {
   return out;
 }
 
-// Null: the string lay behind the part of the reply that was kept.
+// Returns JSON null if the element was in the truncated part of the reply.
 json element_json(const PartialReply& string) {
   if (string.type == 0) return nullptr;
   const uint64_t whole = string.type == '$' ? static_cast<uint64_t>(string.number) : string.text.size();
   return excerpt_json(whole_characters(string.text, kElementBytesShown), whole);
 }
 
-// ---- what each type asks ----
+// ---- the command that reads a page of each type ----
 
 KeyReader::Command ask_string(const ValueQuestion& q) {
   return {"GETRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + kStringPageBytes)};
@@ -96,7 +96,7 @@ KeyReader::Command ask_series(const ValueQuestion& q) {
 KeyReader::Command ask_document(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
 KeyReader::Command ask_filter(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
 
-// ---- what each type makes of the reply ----
+// ---- how each type turns the reply into a page ----
 
 ValuePage page_of_string(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
@@ -119,7 +119,8 @@ ValuePage page_by_index(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
-// A small value, and any value of a convergent keyspace, comes whole whatever the count is. It is then paged here.
+// HSCAN and SSCAN ignore COUNT for small values and in eventually consistent keyspaces. This function then divides the
+// reply into pages.
 ValuePage page_by_scan(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const PartialReply& found = reply[1];
