@@ -63,7 +63,7 @@ AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool
 }
 
 // A client that has used the parameter `on` must reach the same node when it asks for the next page.
-void aim_links_at(NodeId node, AdminReply& reply) {
+void add_node_to_link_headers(NodeId node, AdminReply& reply) {
   for (auto& [name, value] : reply.headers) {
     if (name != "Link") continue;
     const size_t end = std::min(value.find('>'), value.size());
@@ -104,7 +104,7 @@ AdminForwarder::AdminForwarder(const AdminSources& sources, const AdminLogins& l
     : sources_(sources), logins_(logins), serve_(std::move(serve)) {
   if (sources_.data_net == nullptr) return;
   sources_.data_net->serve_admin_calls(
-      [this](std::string_view bytes, Transport::CallDone done) { take_call(bytes, std::move(done)); });
+      [this](std::string_view bytes, Transport::CallDone done) { serve_forwarded_request(bytes, std::move(done)); });
 }
 
 void AdminForwarder::forward(Errand errand, AdminDone done) {
@@ -138,7 +138,7 @@ void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done)
   if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
     return done(node_is_down(*node));
   ask(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
-    if (errand->destination.in_query) aim_links_at(id, reply);
+    if (errand->destination.in_query) add_node_to_link_headers(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
     done(std::move(reply));
   });
@@ -236,7 +236,7 @@ std::optional<Problem> AdminForwarder::refuse_call(const std::optional<Forwarded
   return std::nullopt;
 }
 
-void AdminForwarder::take_call(std::string_view bytes, Transport::CallDone done) {
+void AdminForwarder::serve_forwarded_request(std::string_view bytes, Transport::CallDone done) {
   auto forwarded = ForwardedRequest::decode(bytes);
   if (const auto refused = refuse_call(forwarded)) return done(encode_forwarded_reply(refused->reply()));
   const uint64_t call = ++last_call_;

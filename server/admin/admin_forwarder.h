@@ -50,7 +50,7 @@ class AdminForwarder {
   void ask_all(const ErrandPointer& errand, const AdminDone& done);
   void ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
   bool would_expose_secret(const NodeRecord& node, const Errand& errand) const;
-  void take_call(std::string_view bytes, Transport::CallDone done);
+  void serve_forwarded_request(std::string_view bytes, Transport::CallDone done);
   std::optional<Problem> refuse_call(const std::optional<ForwardedRequest>& forwarded) const;
 
   const AdminSources& sources_;

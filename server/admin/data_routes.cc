@@ -13,7 +13,7 @@
 namespace cairn::server {
 namespace {
 
-const acl::User* ruled_user(const AdminSources& sources, const Caller& caller) {
+const acl::User* acl_user_of(const AdminSources& sources, const Caller& caller) {
   return caller.proof == Caller::Proof::kNone ? sources.node->users().table()->default_user().get() : caller.user.get();
 }
 
@@ -55,7 +55,7 @@ std::optional<Problem> refuse_without_token(const AdminSources& sources, const R
 std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                                        const EquivalentCommand& command) {
   if (auto refused = refuse_without_token(sources, call)) return refused;
-  const acl::User* user = ruled_user(sources, call.request.caller);
+  const acl::User* user = acl_user_of(sources, call.request.caller);
   const std::optional<acl::Denial> denial = denial_by_rules(sources, user, keyspace, command);
   if (!denial) return std::nullopt;
   note_refusal(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
@@ -67,12 +67,12 @@ std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteC
 bool rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                  const EquivalentCommand& command) {
   return !refuse_without_token(sources, call) &&
-         !denial_by_rules(sources, ruled_user(sources, call.request.caller), keyspace, command);
+         !denial_by_rules(sources, acl_user_of(sources, call.request.caller), keyspace, command);
 }
 
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
   if (refuse_without_token(sources, call)) return false;
-  const acl::User* user = ruled_user(sources, call.request.caller);
+  const acl::User* user = acl_user_of(sources, call.request.caller);
   return user == nullptr || std::ranges::any_of(user->selectors, [](const acl::Selector& one) {
            return !one.databases() && one.allows_prefix({}, acl::kReads);
          });

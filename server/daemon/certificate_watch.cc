@@ -17,19 +17,19 @@ std::string text_of_refusal(NodeId peer, std::string_view refusal) {
 }  // namespace
 
 void CertificateWatch::look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport) {
-  look_at_own(config);
+  check_own_certificates(config);
   if (seen_[TlsUse::kPeer] == nullptr) return peers_.clear();
   try_next_peer(node, transport);
 }
 
-void CertificateWatch::look_at_own(const config::NodeConfig& config) {
+void CertificateWatch::check_own_certificates(const config::NodeConfig& config) {
   bool changed = false;
   for (const TlsUse use : kTlsUses) {
     const auto context = tls_.context(use);
     changed = std::exchange(seen_[use], context) != context || changed;
   }
   if (!changed) return;
-  for_clients_ = doubts_of_clients(config, tls_);
+  for_clients_ = client_certificate_warnings(config, tls_);
   for (auto& [id, peer] : peers_) peer.due = 0;
 }
 

@@ -35,7 +35,7 @@ class CertificateWatch {
     bool expired = false;  // The cause of `refusal` is that the peer's certificate has expired.
   };
 
-  void look_at_own(const config::NodeConfig& config);
+  void check_own_certificates(const config::NodeConfig& config);
   void try_next_peer(const NodeAdmin& node, PeerTransport& transport);
   void note_trial(NodeId id, const Result<TlsTrial>& trial);
 

@@ -22,7 +22,7 @@ std::string with_port(const std::string& address, uint16_t port) {
 
 // Whether another member has recorded this address. That member may be down, and must find its port free when it
 // restarts. Nodes that were declared lost do not count.
-bool is_of_neighbour(const Directory& directory, NodeId self, const std::string& address) {
+bool is_used_by_other_member(const Directory& directory, NodeId self, const std::string& address) {
   return std::ranges::any_of(directory.nodes(), [&](const auto& member) {
     const NodeRecord& node = member.second;
     return node.id != self && node.membership != Membership::kLost &&
@@ -95,7 +95,8 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
   if (const auto own = directory.nodes().find(self); own != directory.nodes().end())
     std::ranges::stable_partition(ports,
                                   [&](uint16_t port) { return port == port_number(own->second.cluster_address); });
-  std::erase_if(ports, [&](uint16_t port) { return is_of_neighbour(directory, self, with_port(advertise_, port)); });
+  std::erase_if(ports,
+                [&](uint16_t port) { return is_used_by_other_member(directory, self, with_port(advertise_, port)); });
   const std::string address = first_open(ports, listen);
   return address.empty() ? none(LogLevel::kWarn, "all ports that it has tried are taken") : opened(address);
 }

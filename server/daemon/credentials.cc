@@ -15,7 +15,7 @@ namespace cairn::server {
 Result<void> Credentials::start(const config::NodeConfig& config) {
   CAIRN_TRY_VOID(tls_.configure(config.tls, config.has_tls_port()));
   for (const std::string& doubt : tls_doubts(config, tls_)) log_line(LogLevel::kWarn, "TLS: " + doubt);
-  keep_looking();
+  schedule_file_check();
   return {};
 }
 
@@ -34,10 +34,10 @@ void Credentials::look_at_files() {
   reader_.post([this] { tls_.look(log_line); });
 }
 
-void Credentials::keep_looking() {
+void Credentials::schedule_file_check() {
   reader_.run_after(kLookEvery, [this] {
     tls_.look(log_line);
-    keep_looking();
+    schedule_file_check();
   });
 }
 
@@ -47,7 +47,7 @@ void Credentials::report_to(NodeAdmin& node) const {
                 tls_.has_expired(TlsUse::kClient)});
 }
 
-std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls) {
+std::vector<std::string> client_certificate_warnings(const config::NodeConfig& config, const NodeTls& tls) {
   std::vector<std::string> doubts;
   for (const auto& [use, key, address] :
        {std::tuple(TlsUse::kClient, "client.tls_advertise", config.client_tls_advertise),
@@ -71,7 +71,7 @@ std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, con
 }
 
 std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls) {
-  std::vector<std::string> doubts = doubts_of_clients(config, tls);
+  std::vector<std::string> doubts = client_certificate_warnings(config, tls);
   std::ranges::copy(near_ends(tls.expiries()), std::back_inserter(doubts));
   return doubts;
 }

@@ -38,7 +38,7 @@ class Credentials {
   void report_to(NodeAdmin& node) const;
 
  private:
-  void keep_looking();
+  void schedule_file_check();
 
   PeerSecrets peer_secrets_;
   NodeTls tls_;
@@ -47,8 +47,8 @@ class Credentials {
 };
 
 // Why clients will refuse a certificate: it does not name a host that they are told, or is not made for servers.
-std::vector<std::string> doubts_of_clients(const config::NodeConfig& config, const NodeTls& tls);
-// Returns the warnings of doubts_of_clients(), and warnings about certificates that expire soon.
+std::vector<std::string> client_certificate_warnings(const config::NodeConfig& config, const NodeTls& tls);
+// Returns the warnings of client_certificate_warnings(), and warnings about certificates that expire soon.
 std::vector<std::string> tls_doubts(const config::NodeConfig& config, const NodeTls& tls);
 
 }  // namespace cairn::server

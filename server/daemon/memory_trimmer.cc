@@ -22,7 +22,7 @@ MemoryTrimmer::MemoryTrimmer(BackgroundExecutor& pool, uint64_t budget_bytes)
   if (budget_bytes < kBudgetForFreedValues) give_large_allocations_back_at_once();
 }
 
-void MemoryTrimmer::follow_huge_pages() {
+void MemoryTrimmer::update_huge_pages() {
   const bool wanted = huge_pages_.wanted() && !near_budget_ && budget_bytes_ >= kBudgetForHugePages;
   if (std::exchange(has_huge_pages_, wanted) != wanted) allow_huge_pages(wanted);
 }
@@ -37,7 +37,7 @@ void MemoryTrimmer::trim(Instant now) {
   const bool spared = spare_memory_.spared(spare, now);
   huge_pages_.look(memory.allocated);
   if (spared) huge_pages_.give_back(memory.allocated);
-  follow_huge_pages();
+  update_huge_pages();
   const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
   if (!spared && !huge_pages_ended) return;
   pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
@@ -51,7 +51,7 @@ uint64_t MemoryTrimmer::keep_within_budget(bool commands_wait) {
   if (resident > budget_bytes_ / 2) unused_bytes_ = allocator_facts().unused;
   const bool over = resident > budget_bytes_ - budget_bytes_ / 32;
   near_budget_ = over || (near_budget_ && resident > budget_bytes_ / 4 * 3);
-  follow_huge_pages();
+  update_huge_pages();
   if ((over || commands_wait) && unused_bytes_ >= kUnusedWorthAPurge && !purging_->exchange(true)) {
     pool_.submit(JobPriority::kHigh, [purging = purging_] {
       give_memory_back();

@@ -68,7 +68,7 @@ Result<void> LoadingServer::share(int listening) {
 Result<void> LoadingServer::start(int listening) {
   CAIRN_TRY_VOID(readiness_.open());
   if (listening >= 0) CAIRN_TRY_VOID(share(listening));
-  tell_room();
+  update_tls_connection_limit();
   if (options_.tls_acceptor != nullptr)
     options_.tls_acceptor->on_accepted([this] { loop_.post([this] { take_accepted(); }); });
   patient_until_ = clock_.now() + options_.patience;
@@ -123,7 +123,7 @@ void LoadingServer::take_accepted() {
   }
 }
 
-void LoadingServer::tell_room() {
+void LoadingServer::update_tls_connection_limit() {
   if (options_.tls_acceptor != nullptr) options_.tls_acceptor->set_room(options_.clients_max - connections_.size());
 }
 
@@ -142,7 +142,7 @@ void LoadingServer::add(tcp::socket socket, AcceptedConnection accepted) {
   connection->readable = session.tls;  // Commands may have come with the end of the handshake.
   if (!readiness_.add(fd, id)) return close(*connection);
   connections_.emplace(id, connection);
-  tell_room();
+  update_tls_connection_limit();
   sink_.hub().add(connection->session.session());
 }
 
@@ -207,7 +207,7 @@ void LoadingServer::close(Connection& connection) {
   sink_.hub().remove(id);
   connection.session.session().on_close();
   connections_.erase(id);
-  tell_room();
+  update_tls_connection_limit();
 }
 
 }  // namespace cairn::server

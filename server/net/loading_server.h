@@ -57,7 +57,7 @@ class LoadingServer {
   void take_accepted();
   void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
   bool send(Connection& connection);  // Returns false if the connection has failed.
-  void tell_room();
+  void update_tls_connection_limit();
   void ready(const Readiness::Event& event);
   void serve(const std::shared_ptr<Connection>& connection);
   void close(Connection& connection);

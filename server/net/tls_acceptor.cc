@@ -101,33 +101,33 @@ class TlsAcceptor::Inside {
     shaking_.emplace(shake->number = ++begun_, shake);
     ++owner_.waiting_;
     shake->limit = worker_.loop().run_after(kLimit, [this, shake] {
-      if (shake->may_be_plain && shake->first == 0) return let_in(shake);
+      if (shake->may_be_plain && shake->first == 0) return hand_to_server(shake);
       refuse(shake, "its handshake took longer than 5 s");
     });
     shake->socket.next().async_receive(boost::asio::buffer(&shake->first, 1), tcp::socket::message_peek,
                                        [this, shake](const Error& error, size_t) {
                                          if (!shaking_.contains(shake->number)) return;
                                          if (error) return drop(shake);  // most likely a check that the port is open
-                                         sort(shake);
+                                         detect_tls_and_handshake(shake);
                                        });
   }
 
-  void sort(const ShakePointer& shake) {
+  void detect_tls_and_handshake(const ShakePointer& shake) {
     if (shake->first != kTlsFirstByte) {
-      if (shake->may_be_plain) return let_in(shake);
-      tell_plain_client(shake->socket.next());
+      if (shake->may_be_plain) return hand_to_server(shake);
+      send_tls_required_error(shake->socket.next());
       return refuse(shake, "it does not speak TLS");
     }
     shake->socket.start_tls(TlsStream::accept(tls_.context(TlsUse::kClient)), nullptr,
                             [this, shake](const Error& error) {
                               if (!shaking_.contains(shake->number)) return;
-                              if (!error) return let_in(shake);
+                              if (!error) return hand_to_server(shake);
                               const std::string failure = shake->socket.failure();
                               refuse(shake, failure.empty() ? "it hung up in the handshake" : failure);
                             });
   }
 
-  static void tell_plain_client(tcp::socket& socket) {
+  static void send_tls_required_error(tcp::socket& socket) {
     Error ignored;
     std::array<char, 4096> command{};
     socket.non_blocking(true, ignored);
@@ -161,7 +161,7 @@ class TlsAcceptor::Inside {
     drop(shake);
   }
 
-  void let_in(const ShakePointer& shake) {
+  void hand_to_server(const ShakePointer& shake) {
     Error error;
     AcceptedConnection accepted{shake->socket.next().release(error), shake->socket.take_tls(), {}, shake->port};
     if (error) return drop(shake);

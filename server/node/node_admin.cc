@@ -216,7 +216,7 @@ void NodeAdmin::await_rules(std::function<void()> done) {
   const auto settled = [this] {
     return std::ranges::all_of(directory().keyspaces(), [this](const auto& keyspace) {
       return std::ranges::all_of(keyspace.second.rules, &PrefixRule::active) &&
-             fences_stand(directory(), keyspace.first);
+             ranges_enforce_rules(directory(), keyspace.first);
     });
   };
   if (settled()) return done();

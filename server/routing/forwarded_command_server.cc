@@ -33,7 +33,7 @@ void ForwardedCommandServer::connection_lost(NodeId peer, Channel channel) {
     refused_.forget(peer);
     deferred_forwards_.erase(peer);
     texts_.forget(peer);
-    count_texts();
+    account_script_memory();
   }
 }
 
@@ -47,15 +47,15 @@ void ForwardedCommandServer::on_forward(const PeerIdentity& from, const SharedBy
   const auto kind = static_cast<FrameKind>(frame_kind(bytes.view()));
   bool defers = must_defer(from.node);
   if (kind == FrameKind::kWithdraw) return defers ? defer(from, bytes) : on_withdraw(from, bytes);
-  relay_.command_came(from);
-  if (kind != FrameKind::kCommandBundle) return defers ? defer(from, bytes) : take(from, bytes.view());
+  relay_.forget_features_if_restarted(from);
+  if (kind != FrameKind::kCommandBundle) return defers ? defer(from, bytes) : handle_frame(from, bytes.view());
   uint64_t looked_at = answered_bytes_;
   for_each_bundled(bytes.view(), [&](std::string_view frame) {
     if (!defers && answered_bytes_ - looked_at > kAnsweredBetweenLooks) {
       looked_at = answered_bytes_;
       defers = must_defer(from.node);
     }
-    if (!defers) return take(from, frame);
+    if (!defers) return handle_frame(from, frame);
     defer(from, bytes.slice(static_cast<size_t>(frame.data() - bytes.view().data()), frame.size()));
   });
 }
@@ -98,12 +98,12 @@ void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedB
   }
 }
 
-void ForwardedCommandServer::take(const PeerIdentity& from, std::string_view bytes) {
+void ForwardedCommandServer::handle_frame(const PeerIdentity& from, std::string_view bytes) {
   const auto kind = static_cast<FrameKind>(frame_kind(bytes));
-  if (kind == FrameKind::kForwardWithoutTexts) return take_without_texts(from, bytes);
+  if (kind == FrameKind::kForwardWithoutTexts) return handle_frame_without_texts(from, bytes);
   if (kind == FrameKind::kScriptText) {
     if (const auto text = ScriptTextFrame::decode(bytes)) texts_.add(from.node, *text);
-    return count_texts();
+    return account_script_memory();
   }
   ForwardFrame frame;
   frame.argv.swap(spare_argv_);
@@ -111,7 +111,7 @@ void ForwardedCommandServer::take(const PeerIdentity& from, std::string_view byt
   if (frame.argv.capacity() <= kSpareArgumentsMax) spare_argv_.swap(frame.argv);
 }
 
-void ForwardedCommandServer::take_without_texts(const PeerIdentity& from, std::string_view bytes) {
+void ForwardedCommandServer::handle_frame_without_texts(const PeerIdentity& from, std::string_view bytes) {
   const auto outer = ForwardWithoutTextsFrame::decode(bytes);
   const auto frame = outer ? ForwardFrame::decode(outer->inner) : std::nullopt;
   if (!frame) return;
@@ -119,7 +119,7 @@ void ForwardedCommandServer::take_without_texts(const PeerIdentity& from, std::s
   run_forward(from, *frame, &whole);
 }
 
-void ForwardedCommandServer::count_texts() {
+void ForwardedCommandServer::account_script_memory() {
   node_.memory->reserve(texts_memory_, MemoryConsumer::kConnections, texts_.bytes());
 }
 
@@ -142,9 +142,9 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
                                message_id(TracedMessage::kCommand, frame.request));
   }
   const bool leads = replica != nullptr && replica->leads();
-  if (leads && frame.terms) tell_log(*replica, from.node, &*frame.terms);
+  if (leads && frame.terms) send_known_log(*replica, from.node, &*frame.terms);
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
-    tell_log(*replica, from.node);
+    send_known_log(*replica, from.node);
   const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
   range_router_.serve(frame.range, replica, call,
                       refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
@@ -160,7 +160,7 @@ bool ForwardedCommandServer::may_be_abandoned(const CommandCall& call) {
 
 // Sends the leader's term and commit index to a forwarding node, which has no other source if it lacks a replica. It
 // needs a recent index, because a replica whose log starts after that index cannot resolve its in-doubt writes.
-void ForwardedCommandServer::tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known) {
+void ForwardedCommandServer::send_known_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known) {
   const consensus::ReplicatedLog& core = leader.core();
   const LogIndex commit = core.commit_index();
   if (known == nullptr || known->term == core.term()) {

@@ -36,12 +36,12 @@ class ForwardedCommandServer : DataPlanePart {
  private:
   bool must_defer(NodeId from) const;
   void defer(const PeerIdentity& from, SharedBytes bytes);
-  void take(const PeerIdentity& from, std::string_view bytes);
-  void take_without_texts(const PeerIdentity& from, std::string_view bytes);
+  void handle_frame(const PeerIdentity& from, std::string_view bytes);
+  void handle_frame_without_texts(const PeerIdentity& from, std::string_view bytes);
   void run_forward(const PeerIdentity& from, const ForwardFrame& frame, const std::shared_ptr<LongCommand>* whole);
-  void count_texts();
+  void account_script_memory();
   bool may_be_abandoned(const CommandCall& call);
-  void tell_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
+  void send_known_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
   void send_note(NodeId to, std::string frame);
   void send_long_replies();
 
@@ -54,7 +54,7 @@ class ForwardedCommandServer : DataPlanePart {
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
   LargeReplySender long_replies_;
   MemoryReservation long_replies_memory_;
-  // The commit index that tell_log() has last sent to each node for each range.
+  // The commit index that send_known_log() has last sent to each node for each range.
   std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
   std::vector<std::string_view> spare_argv_;
   ReceivedScriptTexts texts_;

@@ -89,7 +89,7 @@ bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply)
 
 bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
   Replica* replica = ranges_.find(range);
-  if (takes(replica, call) && !forwarding_.busy(stream, range)) return run_here(*replica, call, reply);
+  if (can_run_locally(replica, call) && !forwarding_.busy(stream, range)) return run_here(*replica, call, reply);
   forwarding_.add(stream, range, call, deadline);
   return false;
 }
@@ -101,7 +101,7 @@ void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call,
 }
 
 void RangeRouter::serve(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal) {
-  if (call.spec == nullptr || behind_refusal || !takes(replica, call))
+  if (call.spec == nullptr || behind_refusal || !can_run_locally(replica, call))
     return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
   std::string bytes = std::move(spare_reply_);
   bytes.clear();
@@ -160,7 +160,7 @@ std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
   return log;
 }
 
-bool RangeRouter::takes(const Replica* replica, const CommandCall& call) {
+bool RangeRouter::can_run_locally(const Replica* replica, const CommandCall& call) {
   if (replica == nullptr) return false;
   if (!replica->convergent()) return replica->leads() && is_within_bounds(*replica, call);
   const RangeId range = replica->range();

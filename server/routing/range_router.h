@@ -103,7 +103,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
 
   // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the
   // range.
-  bool takes(const Replica* replica, const CommandCall& call);
+  bool can_run_locally(const Replica* replica, const CommandCall& call);
   // Runs the call on the local replica, and returns false if the reply comes later. A waiting call of a client that has
   // closed its connection is withdrawn.
   bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);

@@ -14,7 +14,7 @@ class Routing : DataPlanePart {
       : DataPlanePart(part), router_(part, ranges, convergent, relay_, hub, std::move(resume)) {}
 
   // DataPlane::end_turn() calls the first function once, and then send_round() while any of its components has work.
-  void begin_rounds() { router_.withdraw_closed(); }
+  void withdraw_closed_clients() { router_.withdraw_closed(); }
   bool has_round() { return router_.follower_reads().gathering(); }
   void send_round() { router_.follower_reads().ask(); }
   void tick() { router_.tick(); }

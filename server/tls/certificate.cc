@@ -23,19 +23,19 @@ Error bad_file(const PemFile& file, std::string_view what) {
   return {ErrorCode::kInvalidArgument, fmt::format("{} {}", config::visible(file.path), what)};
 }
 
-size_t times_in(std::string_view text, std::string_view part) {
+size_t count_occurrences(std::string_view text, std::string_view part) {
   size_t times = 0;
   for (size_t at = text.find(part); at != std::string_view::npos; at = text.find(part, at + 1)) ++times;
   return times;
 }
 
 // Rejects a truncated PEM file, of which OpenSSL would silently use the complete blocks.
-Result<void> check_whole(const PemFile& file) {
+Result<void> check_not_truncated(const PemFile& file) {
   const std::string_view text = std::string_view(file.text).substr(0, file.text.find_last_not_of(" \t\r\n") + 1);
   if (text.empty()) return bad_file(file, "is empty: it may be half-written");
   const std::string_view last = text.substr(text.rfind('\n') + 1);
   const bool cut_line = kPemBegin.starts_with(last) || (last.starts_with(kPemEnd) && !last.ends_with("-----"));
-  if (cut_line || times_in(text, kPemBegin) != times_in(text, kPemEnd))
+  if (cut_line || count_occurrences(text, kPemBegin) != count_occurrences(text, kPemEnd))
     return bad_file(file, "ends in the middle of a PEM block: it is half-written");
   if (text.contains(kPemBegin)) return {};
   return bad_file(file, text.starts_with("\x30\x82") || text.starts_with("\x30\x81")
@@ -94,8 +94,8 @@ Result<PemFile> read_pem_file(const std::string& path) {
 }
 
 Result<Certificates> parse_certificates(const PemFile& file) {
-  CAIRN_TRY_VOID(check_whole(file));
-  const size_t blocks = times_in(file.text, "-----BEGIN CERTIFICATE-----");
+  CAIRN_TRY_VOID(check_not_truncated(file));
+  const size_t blocks = count_occurrences(file.text, "-----BEGIN CERTIFICATE-----");
   if (blocks == 0)
     return bad_file(file,
                     file.text.contains("PRIVATE KEY-----") ? "has a key, but no certificate" : "has no certificate");
@@ -110,7 +110,7 @@ Result<Certificates> parse_certificates(const PemFile& file) {
 }
 
 Result<Owned<EVP_PKEY>> parse_private_key(const PemFile& file) {
-  CAIRN_TRY_VOID(check_whole(file));
+  CAIRN_TRY_VOID(check_not_truncated(file));
   if (!file.text.contains("PRIVATE KEY-----"))
     return bad_file(file,
                     file.text.contains("CERTIFICATE-----") ? "has a certificate, but no key" : "has no private key");

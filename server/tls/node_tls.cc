@@ -102,10 +102,10 @@ Result<void> NodeTls::configure(const config::TlsSettings& settings, bool serves
 }
 
 void NodeTls::look(const Log& log) {
-  for (const TlsUse use : kTlsUses) look_at(use, log);
+  for (const TlsUse use : kTlsUses) reload_if_changed(use, log);
 }
 
-void NodeTls::look_at(TlsUse use, const Log& log) {
+void NodeTls::reload_if_changed(TlsUse use, const Log& log) {
   const auto old = context(use);
   if (!old) return;
   const auto load = [&]() -> Result<std::shared_ptr<const TlsContext>> {

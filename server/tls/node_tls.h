@@ -82,7 +82,7 @@ class NodeTls {
     std::string fault = {};
   };
   int64_t now() const { return static_cast<int64_t>(clock_.wall_ms() / 1000); }
-  void look_at(TlsUse use, const Log& log);
+  void reload_if_changed(TlsUse use, const Log& log);
 
   const Clock& clock_;
   mutable std::mutex mutex_;

@@ -122,7 +122,7 @@ std::string Operator::unrest_of(SimMachine& machine) const {
     if (!directory.range_map().covers(id)) return "its rows leave a gap";
     copies = std::max(copies, directory.replication_factor(id));
     spans += directory.range_map().spans(id).size();
-    if (!server::fences_stand(directory, id) || !std::ranges::all_of(record.rules, &server::PrefixRule::active))
+    if (!server::ranges_enforce_rules(directory, id) || !std::ranges::all_of(record.rules, &server::PrefixRule::active))
       return "a prefix rule is under way";
   }
   if (spans != directory.ranges().size()) return "its rows overlap";

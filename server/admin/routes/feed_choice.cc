@@ -58,7 +58,7 @@ std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& w
 // Guesses from a stream's first and last entries whether an application has written to it. A feed's stream begins with
 // a gap entry, and ends with an event or a gap. The first entry alone proves nothing, because an application may reuse
 // the stream of a former feed.
-bool is_of_application(std::string_view first_and_last) {
+bool is_application_stream(std::string_view first_and_last) {
   constexpr std::string_view kOneEntry = "*1\r\n*2\r\n", kEventField = "\r\n$5\r\nevent\r\n";
   constexpr std::string_view kGapFields = "*4\r\n$5\r\nevent\r\n$3\r\ngap\r\n$6\r\nreason\r\n";
   if (!first_and_last.starts_with(kOneEntry)) return false;
@@ -76,7 +76,7 @@ void find_loss_of_takeover(NodeAdmin& node, const Feed& feed, const std::functio
   const auto judge = [=](const Result<std::string>& replies) {
     if (!replies || (replies->starts_with('-') && !replies->starts_with("-WRONGTYPE")))
       return done(effect + ", and that key cannot be read now to see whether it has any");
-    done(is_of_application(*replies) ? "the stream has entries that no feed has written, and " + effect : "");
+    done(is_application_stream(*replies) ? "the stream has entries that no feed has written, and " + effect : "");
   };
   node.admin_commands().read(
       0, {{"XRANGE", stream, "-", "+", "COUNT", "1"}, {"XREVRANGE", stream, "+", "-", "COUNT", "1"}}, kReplyBytesMax,
@@ -136,7 +136,7 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
     node.request(request, false, [=, &node](const std::string& reply) {
       if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
       node.await_rules([=, &node] {
-        done(fences_stand(node.directory(), keyspace)
+        done(ranges_enforce_rules(node.directory(), keyspace)
                  ? answer()
                  : refusal_of("-it is granted, but some ranges of the keyspace do not follow it yet", "/v1/jobs"));
       });

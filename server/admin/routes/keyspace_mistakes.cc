@@ -59,7 +59,7 @@ std::optional<Problem> mistake_in_lists(const KeyspaceRecord& wanted) {
 
 // The checks assume the newest format level. A setting that only needs a cluster upgrade gets 409 later, not 400.
 std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, const Directory& directory) {
-  if (const auto mistake = mistake_in_shape(wanted)) return invalid_choice(mistake->field, mistake->text);
+  if (const auto mistake = check_name_and_sharding(wanted)) return invalid_choice(mistake->field, mistake->text);
   const bool retains = wanted.retention_ms != 0;
   for (const auto& mistake :
        {mistake_in_lists(wanted),

@@ -90,7 +90,7 @@ Choice choice_named(const Names& names, const json& name) {
   return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
 }
 
-void take_replication(const json& body, Replication& chosen) {
+void read_replication(const json& body, Replication& chosen) {
   const auto take = [&](const char* field, uint32_t& number) {
     if (body.contains(field)) number = body.at(field).is_null() ? 0 : body.at(field).get<uint32_t>();
   };
@@ -110,17 +110,17 @@ void take_replication(const json& body, Replication& chosen) {
 }
 
 // Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
-std::optional<uint64_t> kept_ms_of(const json& text) {
+std::optional<uint64_t> parse_retention_ms(const json& text) {
   if (text.is_null()) return 0;
   const auto ms = parse_long_duration(text.get_ref<const std::string&>());
   return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
 }
 
-std::optional<AdminReply> mistyped_time(const json& body) {
+std::optional<AdminReply> invalid_duration_reply(const json& body) {
   for (const auto& [field, path] :
        {std::pair("retention", "/retention"), std::pair("compaction.window", "/compaction/window")}) {
     const json::json_pointer place(path);
-    if (!body.contains(place) || kept_ms_of(body.at(place))) continue;
+    if (!body.contains(place) || parse_retention_ms(body.at(place))) continue;
     return Problem{.status = 400,
                    .detail = fmt::format("{} is {}, which is no length of time from 1s to 100y", field,
                                          sharding::quoted(body.at(place).get_ref<const std::string&>())),
@@ -133,24 +133,24 @@ std::optional<AdminReply> mistyped_time(const json& body) {
 
 // Copies the retention and the compaction window from the request. A retention implies the strategy twcs, and only twcs
 // has a window. Requires: both durations are valid.
-void take_times(const json& body, KeyspaceRecord& record) {
-  if (body.contains("retention")) record.retention_ms = kept_ms_of(body.at("retention")).value_or(0);
+void read_retention_and_window(const json& body, KeyspaceRecord& record) {
+  if (body.contains("retention")) record.retention_ms = parse_retention_ms(body.at("retention")).value_or(0);
   if (!body.contains("compaction")) {
     if (record.retention_ms != 0) record.strategy = storage::StrategyKind::kTwcs;
   } else if (const json& compaction = body.at("compaction"); compaction.contains("window")) {
-    record.window_ms = kept_ms_of(compaction.at("window")).value_or(0);
+    record.window_ms = parse_retention_ms(compaction.at("window")).value_or(0);
   } else if (record.strategy != storage::StrategyKind::kTwcs) {
     record.window_ms = 0;
   }
 }
 
-void take_choices(const json& body, KeyspaceRecord& record) {
-  take_replication(body, record.replication);
+void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
+  read_replication(body, record.replication);
   if (body.contains("compaction")) {
     const json& strategy = body.at("compaction").at("strategy");
     record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
   }
-  take_times(body, record);
+  read_retention_and_window(body, record);
   if (body.contains("compression")) {
     const json& algorithm = body.at("compression");
     record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
@@ -175,7 +175,7 @@ void take_choices(const json& body, KeyspaceRecord& record) {
 json loss_of_change(const Directory& directory, KeyspaceId id, const json& body) {
   const KeyspaceRecord& before = directory.keyspace(id);
   KeyspaceRecord after = before;
-  take_choices(body, after);
+  read_keyspace_settings(body, after);
   std::vector<std::string> losses;
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
     losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
@@ -198,7 +198,7 @@ json loss_of_change(const Directory& directory, KeyspaceId id, const json& body)
 }
 
 // Wraps `done` so that a successful dry run also reports, in the field `loss`, what the change would destroy.
-AdminDone telling_loss(json loss, AdminDone done) {
+AdminDone with_loss_field(json loss, AdminDone done) {
   return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
     if (reply.status != 200) return done(std::move(reply));
     json granted = json::parse(reply.body);
@@ -293,7 +293,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
 };
 
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
-  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
   record.number = body.value("number", 0U);
@@ -301,7 +301,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   if (const auto mistake = mistake_in_new_keyspace(record, s.node->directory())) return done(mistake->reply());
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
@@ -314,7 +314,7 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
   }
   KeyspaceRecord record = directory.keyspace();
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   if (!record.rules.empty()) return done(conflict("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
     return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
@@ -355,9 +355,9 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
                         .field = "compaction"}
                     .reply());
   }
-  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord named;
-  take_choices(body, named);
+  read_keyspace_settings(body, named);
   if (const auto mistake = mistake_in_lists(named)) return done(mistake->reply());
   if (body.contains("feed")) {
     json rest = body;
@@ -368,10 +368,10 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return change_feed(
         s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
   }
-  if (dry_run) done = telling_loss(loss_of_change(s.node->directory(), *id, body), done);
+  if (dry_run) done = with_loss_field(loss_of_change(s.node->directory(), *id, body), done);
   if (is_default(*id)) return change_default(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
     return done(conflict(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
@@ -395,7 +395,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
                                             .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
                                             .is_wanted = [self] { return !self->is_given_up_; },
                                             .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
-                                           [self](std::string_view reply) { self->go_on(reply); });
+                                           [self](std::string_view reply) { self->delete_after_backup(reply); });
   }
 
  private:
@@ -421,7 +421,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     answer(accepted_reply({{"dry_run", false}, {"job", backup}, {"deletion_job", job_}, {"effect", effect}}, job_));
   }
 
-  void go_on(std::string_view reply) {
+  void delete_after_backup(std::string_view reply) {
     if (is_given_up_) return;
     if (reply.starts_with('-'))
       return answer(refusal_of(reply.starts_with("-ERR ") ? reply.substr(4) : reply, "/v1/backup-jobs"));

@@ -30,7 +30,7 @@ AdminReply refusal_of_edit(const Error& error) {
 }
 
 // An unauthenticated API request must not have more rights than an unauthenticated Redis client.
-std::optional<Problem> refuse_anybody(const AdminSources& s, const RouteCall& call) {
+std::optional<Problem> refuse_unauthenticated(const AdminSources& s, const RouteCall& call) {
   if (auto refused = refuse_without_token(s, call)) return refused;
   if (call.request.caller.proof != Caller::Proof::kNone || s.node->users().table()->default_user()->unrestricted())
     return std::nullopt;
@@ -300,7 +300,7 @@ Route user_route(const AdminSources& s, std::string_view method, std::string_vie
           .body = body,
           .answers = std::move(answers),
           .run = [&s, run](const CallPointer& call, const AdminDone& done) {
-            const auto refused = refuse_anybody(s, *call);
+            const auto refused = refuse_unauthenticated(s, *call);
             refused ? done(refused->reply()) : run(s, call, done);
           }};
 }

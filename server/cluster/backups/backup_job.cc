@@ -93,7 +93,7 @@ void BackupJob::open(uint64_t of_cut, std::vector<Part> all) {
   cut = of_cut;
   parts = std::move(all);
   stage = Stage::kMeasure;
-  share_out();
+  assign_ranges_to_nodes();
 }
 
 void BackupJob::begin_again(std::string why) {
@@ -136,13 +136,13 @@ void BackupJob::drop(NodeId node, std::string why) {
   for (Share& share : shares) {
     if (share.node == node && !(share.done && stage == Stage::kCopy)) share.ranges.clear();
   }
-  share_out();
+  assign_ranges_to_nodes();
   advance();
 }
 
 // Assigns the ranges to nodes. Replicas compact independently, so only the replica that was backed up last time has
 // SSTables that the store has already. Choosing by a hash picks that replica again.
-void BackupJob::share_out() {
+void BackupJob::assign_ranges_to_nodes() {
   std::map<RangeId, std::set<NodeId>> taken;
   for (const Share& share : shares) {
     for (const RangeId range : share.ranges) taken[range].insert(share.node);

@@ -128,7 +128,7 @@ struct BackupJob {
   void drop(NodeId node, std::string why);
 
  private:
-  void share_out();
+  void assign_ranges_to_nodes();
   void advance();
 };
 

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kBlockedJobsTold = 3;
 
 // Returns how many replicas can fail while the others still form a majority.
-size_t spare_copies(size_t copies) { return (copies - 1) / 2; }
+size_t tolerated_failures(size_t copies) { return (copies - 1) / 2; }
 
 // The zones of a cluster, or its machines: groups of nodes that fail together. A node that names none is a domain of
 // its own.
@@ -47,7 +47,7 @@ class FailureDomains {
         if (const auto domain = domain_of_.find(node); domain != domain_of_.end()) ++copies[domain->second];
       }
       for (const auto& [domain, count] : copies) {
-        if (count < 2 || count <= spare_copies(range.voters.size())) continue;
+        if (count < 2 || count <= tolerated_failures(range.voters.size())) continue;
         // The planner has spread the voters of the system range as far as it can.
         const bool is_needless = range.id.value != 0 && can_spread(range.voters.size());
         (is_needless ? found.needless : found.forced)[domain].push_back(range.id);
@@ -59,7 +59,8 @@ class FailureDomains {
  private:
   bool can_spread(size_t copies) const {
     size_t places = 0;
-    for (const auto& [name, nodes] : nodes_in_) places += name.empty() ? nodes : std::min(nodes, spare_copies(copies));
+    for (const auto& [name, nodes] : nodes_in_)
+      places += name.empty() ? nodes : std::min(nodes, tolerated_failures(copies));
     return places >= copies;
   }
 
@@ -73,21 +74,21 @@ class Adviser {
   explicit Adviser(const AdviceFacts& facts) : facts_(facts) {}
 
   Advice take() {
-    tell_silent_peers();
-    tell_jobs();
-    tell_addresses();
-    tell_zones();
-    tell_machines();
-    tell_stale_users();
-    tell_versions();
+    report_silent_peers();
+    report_jobs();
+    report_addresses();
+    report_zones();
+    report_machines();
+    report_stale_users();
+    report_versions();
     for (const AdviceFacts::Keyspace& keyspace : facts_.keyspaces) {
-      tell_size(keyspace);
-      tell_load(keyspace);
+      report_size(keyspace);
+      report_load(keyspace);
     }
-    for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) tell_full(keyspace);
-    for (const AdviceFacts::Node& node : facts_.nodes) tell_room(node);
-    for (const AdviceFacts::Node& node : facts_.nodes) tell_table_indexes(node);
-    tell_backups();
+    for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) report_full(keyspace);
+    for (const AdviceFacts::Node& node : facts_.nodes) report_room(node);
+    for (const AdviceFacts::Node& node : facts_.nodes) report_table_indexes(node);
+    report_backups();
     return std::move(out_);
   }
 
@@ -99,9 +100,9 @@ class Adviser {
     out_.notes.push_back({name, false, std::move(text), std::move(hint)});
   }
 
-  void tell_silent_peers() {
+  void report_silent_peers() {
     if (facts_.silent_peers.empty()) return;
-    if (!facts_.rejecting_peers.empty()) return tell_rejecting_peers();
+    if (!facts_.rejecting_peers.empty()) return report_rejecting_peers();
     std::vector<std::string> names;
     std::vector<uint64_t> lost;
     for (const auto& [id, address] : facts_.silent_peers) {
@@ -119,7 +120,7 @@ class Adviser {
   }
 
   // A peer that refuses the handshake is not lost, so a recovery must not be advised.
-  void tell_rejecting_peers() {
+  void report_rejecting_peers() {
     std::vector<std::string> names;
     for (const auto& [id, address] : facts_.silent_peers) {
       if (facts_.rejecting_peers.contains(id)) names.push_back(fmt::format("node {} ({})", id.value, address));
@@ -130,11 +131,11 @@ class Adviser {
          kRejectedHint);
   }
 
-  void tell_jobs() {
+  void report_jobs() {
     size_t blocked = 0;
     for (const Job& job : facts_.jobs) {
       if (job.kind == Job::Kind::kRecovery) {
-        tell_recovery();
+        report_recovery();
       } else if (job.state == Job::State::kBlocked && blocked++ < kBlockedJobsTold) {
         warn("job_blocked", fmt::format("job {} is blocked: {}", job.id, job.blocked_by.front()),
              fmt::format("{} `cairnd job show {}` lists all reasons, and `cairnd job cancel` cancels a job.",
@@ -147,7 +148,7 @@ class Adviser {
     }
   }
 
-  void tell_recovery() {
+  void report_recovery() {
     std::vector<uint64_t> lost;
     for (const NodeId id : facts_.given_up) lost.push_back(id.value);
     warn("recovery_unfinished",
@@ -157,7 +158,7 @@ class Adviser {
                      fmt::join(lost, ",")));
   }
 
-  void tell_addresses() {
+  void report_addresses() {
     for (const std::string& address : facts_.unanswered) {
       warn("address_unanswered", fmt::format("a new node wants to join, and nobody answers at its address {}", address),
            "Correct peer.advertise on that node and start it again, or open that port.");
@@ -171,7 +172,7 @@ class Adviser {
     }
   }
 
-  void tell_zones() {
+  void report_zones() {
     const FailureDomains zones(facts_.nodes, &AdviceFacts::Node::zone);
     if (!zones.has_several()) return;
     const auto [needless, forced] = zones.dependents(facts_.ranges);
@@ -188,7 +189,7 @@ class Adviser {
 
   // Warns of ranges that depend on one machine, even if the cluster has no other. Many clusters use one zone on
   // purpose, but several nodes on one machine only look fault tolerant.
-  void tell_machines() {
+  void report_machines() {
     const FailureDomains machines(facts_.nodes, &AdviceFacts::Node::machine);
     const auto [needless, forced] = machines.dependents(facts_.ranges);
     for (const auto& [machine, ranges] : needless)
@@ -218,7 +219,7 @@ class Adviser {
                        ranges.size() == 1 ? "has" : fmt::format("and {} more have", ranges.size() - 1));
   }
 
-  void tell_stale_users() {
+  void report_stale_users() {
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (!node.stale_users) continue;
       warn("users_stale",
@@ -228,7 +229,7 @@ class Adviser {
     }
   }
 
-  void tell_versions() {
+  void report_versions() {
     std::map<std::pair<uint32_t, std::string_view>, std::vector<uint64_t>> builds;
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (node.stays && !node.version.empty()) builds[{node.level, node.version}].push_back(node.id.value);
@@ -254,7 +255,7 @@ class Adviser {
 
   // Advises on a keyspace with multi-slot commands that has outgrown the split size. Only its first split costs speed:
   // from then on, such commands run as distributed transactions anyway.
-  void tell_size(const AdviceFacts::Keyspace& keyspace) {
+  void report_size(const AdviceFacts::Keyspace& keyspace) {
     const uint64_t limit = sharding::size_limit(facts_.split_bytes, keyspace.verdict.traffic);
     if (!keyspace.verdict.traffic.crosses || keyspace.largest_bytes <= facts_.split_bytes) return;
     const std::string remedy = fmt::format(
@@ -276,7 +277,7 @@ class Adviser {
          remedy);
   }
 
-  void tell_load(const AdviceFacts::Keyspace& keyspace) {
+  void report_load(const AdviceFacts::Keyspace& keyspace) {
     const sharding::Traffic& traffic = keyspace.verdict.traffic;
     if (keyspace.hot_load != 0) {
       note("split_withheld",
@@ -296,7 +297,7 @@ class Adviser {
     }
   }
 
-  void tell_full(const AdviceFacts::FullKeyspace& keyspace) {
+  void report_full(const AdviceFacts::FullKeyspace& keyspace) {
     warn("keyspace_full",
          fmt::format("keyspace {} is full, and refuses writes with OOM: it has {}, its limit is {}, and {}",
                      keyspace.name, mebibytes_text(keyspace.used_bytes), mebibytes_text(keyspace.max_bytes),
@@ -306,7 +307,7 @@ class Adviser {
                      keyspace.name));
   }
 
-  void tell_room(const AdviceFacts::Node& node) {
+  void report_room(const AdviceFacts::Node& node) {
     constexpr uint64_t kLowShare = 10;
     constexpr std::array<std::string_view, 4> kParts{"its tables", "its log", "snapshots and files that readers hold",
                                                      "other files on its file system"};
@@ -319,7 +320,7 @@ class Adviser {
          "data.");
   }
 
-  void tell_table_indexes(const AdviceFacts::Node& node) {
+  void report_table_indexes(const AdviceFacts::Node& node) {
     if (!node.table_indexes) return;
     const auto [all_bytes, least_bytes, bytes_max] = *node.table_indexes;
     // Returns the memory budget that would fit `bytes` of SSTable indexes. They get half of the budget, and Bloom
@@ -343,7 +344,7 @@ class Adviser {
              budget_for(least_bytes)));
   }
 
-  void tell_backups() {
+  void report_backups() {
     constexpr const char* kLookAndTry =
         "`cairnd backup status` shows the schedule and the last jobs, and `cairnd backup create` tries now.";
     for (const auto& [name, notes] : facts_.backups.notes) {

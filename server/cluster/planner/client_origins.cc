@@ -58,7 +58,7 @@ bool halves_differ(const std::vector<Counts>& periods) {
 // Whether `holds` is true of the sum of the newest kOriginPeriods periods, or of more of them. It gets that sum, its
 // number of commands, which is never 0, and the number of periods.
 template <class Counts, class Test>
-bool holds_of_late(const std::vector<Counts>& periods, Test holds) {
+bool holds_for_recent_periods(const std::vector<Counts>& periods, Test holds) {
   Counts sum;
   for (size_t taken = 1; taken <= periods.size(); ++taken) {
     for (const auto& [source, count] : periods[taken - 1]) sum[source] += count;
@@ -87,7 +87,7 @@ void LastingMajority<Source>::add(Counts period) {
   }
   ++age_;
   for (const auto& [source, count] : periods_.front()) usual_[source] += count;
-  judge();
+  choose_winner();
   // The load changed while it was being sampled, so the sample is a poor baseline. Sampling starts again.
   if (age_ == kJudgedPeriods && halves_differ(periods_)) {
     usual_.clear();
@@ -100,7 +100,7 @@ void LastingMajority<Source>::add(Counts period) {
 template <class Source>
 bool LastingMajority<Source>::has_changed() const {
   const double before = sum_of_counts(usual_);
-  return holds_of_late(periods_, [&](const Counts& sum, double commands, size_t periods) {
+  return holds_for_recent_periods(periods_, [&](const Counts& sum, double commands, size_t periods) {
     const double expected = before * static_cast<double>(periods) / kJudgedPeriods;
     if (commands >= kCommandsOfChange + kGrowthOfChange * expected) return true;
     if (usual_.empty()) return false;
@@ -113,7 +113,7 @@ bool LastingMajority<Source>::has_changed() const {
 }
 
 template <class Source>
-void LastingMajority<Source>::judge() {
+void LastingMajority<Source>::choose_winner() {
   const auto periods_led_by = [&](const Source& source) {
     return static_cast<size_t>(std::ranges::count_if(
         periods_ | std::views::take(kOriginPeriods),
@@ -122,14 +122,14 @@ void LastingMajority<Source>::judge() {
   const auto has_lost = [&](const Counts& sum, double commands, size_t /*periods*/) {
     return share_in(sum, winner_, commands) < kShareToStay - margin_of_share(kShareToStay, commands);
   };
-  if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_of_late(periods_, has_lost)) winner_ = {};
+  if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_for_recent_periods(periods_, has_lost)) winner_ = {};
 
   if (periods_.front().empty()) return;
   const Source& first = std::ranges::max_element(periods_.front(), {}, &Counts::value_type::second)->first;
   const auto has_won = [&](const Counts& sum, double commands, size_t /*periods*/) {
     return share_in(sum, first, commands) >= kShareToWin + margin_of_share(kShareToWin, commands);
   };
-  if (periods_led_by(first) == kOriginPeriods && holds_of_late(periods_, has_won)) winner_ = first;
+  if (periods_led_by(first) == kOriginPeriods && holds_for_recent_periods(periods_, has_won)) winner_ = first;
 }
 
 template class LastingMajority<NodeId>;

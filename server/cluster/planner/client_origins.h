@@ -28,7 +28,7 @@ class LastingMajority {
 
  private:
   bool has_changed() const;
-  void judge();
+  void choose_winner();
 
   Source winner_;
   std::vector<Counts> periods_;  // The newest one is first.

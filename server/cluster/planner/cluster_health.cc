@@ -18,7 +18,7 @@ namespace {
 struct Needed {
   size_t to_answer, to_write, to_elect;
 };
-Needed needed_of(const Replication& chosen, size_t copies) {
+Needed quorum_sizes_of(const Replication& chosen, size_t copies) {
   const auto quorum = [&](size_t size) { return size == 0 ? consensus::majority(copies) : std::min(size, copies); };
   if (chosen.protocol == consensus::Protocol::kSites) return {1, 1, 0};
   if (chosen.protocol == consensus::Protocol::kQuorum) {
@@ -37,7 +37,9 @@ constexpr Duration kHeardElsewhere = 2 * kSecond;
 constexpr size_t kNamesMax = 3;
 
 // Whether the process of an unreachable node is known to be running and not stalled.
-bool runs(const ViewedNode& node) { return node.contact != PeerReport::Contact::kSilent && !node.stands_still; }
+bool is_process_running(const ViewedNode& node) {
+  return node.contact != PeerReport::Contact::kSilent && !node.stands_still;
+}
 
 struct Claim {
   const HealthReport::Group* group = nullptr;
@@ -48,27 +50,27 @@ class Summary {
  public:
   explicit Summary(const HealthView& view) : view_(view), claims_(view.ranges.size()) {
     for (const ViewedNode& node : view.nodes) {
-      if (reports(node)) take_claims(node);
+      if (has_valid_report(node)) take_claims(node);
     }
     for (size_t i = 0; i < view.ranges.size(); ++i) judge(view.ranges[i], claims_[i]);
   }
 
   HealthSummary take() {
     out_.ranges = view_.ranges.size();
-    tell_ranges();
+    report_ranges();
     std::ranges::move(network_messages(view_), std::back_inserter(out_.messages));
-    tell_nodes();
+    report_nodes();
     std::ranges::move(outcome_messages(view_), std::back_inserter(out_.messages));
-    tell_next_failure();
-    tell_clocks();
-    tell_feeds();
+    report_next_failure();
+    report_clocks();
+    report_feeds();
     out_.notes = probation_notes(view_);
     return std::move(out_);
   }
 
  private:
   // Whether the node's latest health report is still valid.
-  bool reports(const ViewedNode& node) const {
+  bool has_valid_report(const ViewedNode& node) const {
     return node.report != nullptr && view_.now <= std::max(node.reported_at, node.unchanged_at) + kReportGood;
   }
   const ViewedNode* find(NodeId id) const { return view_.find(id); }
@@ -94,7 +96,7 @@ class Summary {
     if (silent == nullptr || reachable(id) || silent->stands_still) return nullptr;
     const auto heard = [&](const Copy& copy) { return copy.node == id && copy.state != CopyState::kUnreachable; };
     for (const ViewedNode& node : view_.nodes) {
-      if (node.id == view_.self || !node.reachable || !reports(node)) continue;
+      if (node.id == view_.self || !node.reachable || !has_valid_report(node)) continue;
       if (node.reported_at < silent->changed_at + kHeardElsewhere) continue;
       for (const HealthReport::Group& group : node.report->led) {
         if (std::ranges::any_of(group.copies, heard)) return &node;
@@ -104,7 +106,7 @@ class Summary {
   }
 
   bool is_halted(RangeId range, const ViewedNode& node) const {
-    return reports(node) && std::ranges::any_of(node.report->unwell, [&](const HealthReport::Unwell& part) {
+    return has_valid_report(node) && std::ranges::any_of(node.report->unwell, [&](const HealthReport::Unwell& part) {
              return part.state == CopyState::kHalted && std::ranges::binary_search(part.ranges, range);
            });
   }
@@ -119,7 +121,7 @@ class Summary {
     if (range.leader.value != 0) return false;
     const ViewedNode* hint = find(range.hint);
     // The likely leader runs a build that sends no health reports.
-    return hint != nullptr && reachable(hint->id) && !reports(*hint);
+    return hint != nullptr && reachable(hint->id) && !has_valid_report(*hint);
   }
 
   // The usefulness of a replica. kAway is unreachable, kLost votes but stores no writes, kWeak stores them but is
@@ -149,7 +151,7 @@ class Summary {
     // The leader's report is older than the node's return: nobody has looked at this replica since.
     const bool unseen = claim.leader != nullptr && claim.leader != node && claim.leader->reported_at < node->changed_at;
     if (unseen) fit = std::min(fit, Fitness::kWeak);
-    if (!reports(*node)) return fit;
+    if (!has_valid_report(*node)) return fit;
     if (!node->report->has_room) fit = std::min(fit, Fitness::kLost);
     for (const HealthReport::Unwell& part : node->report->unwell) {
       if (std::ranges::binary_search(part.ranges, range)) fit = std::min(fit, fitness(part.state));
@@ -159,7 +161,7 @@ class Summary {
 
   // Whether the leader has stayed in office long after replicas became unreachable. A leader without a majority steps
   // down quickly, so a recovery must have declared those replicas lost, perhaps only on the leader's node.
-  bool outlives_silence(const std::vector<Copy>& copies, const Claim& claim) const {
+  bool leads_without_lost_replicas(const std::vector<Copy>& copies, const Claim& claim) const {
     if (claim.leader == nullptr || !reachable(claim.leader->id)) return false;
     return std::ranges::all_of(copies, [&](const Copy& copy) {
       const ViewedNode* node = find(copy.node);
@@ -184,7 +186,7 @@ class Summary {
       heard += fit != Fitness::kAway ? 1 : 0;
       if (const ViewedNode* node = find(copy.node); node != nullptr && is_halted(range.id, *node)) ++halted_[copy.node];
     }
-    Needed needed = needed_of(range.replication, copies.size());
+    Needed needed = quorum_sizes_of(range.replication, copies.size());
     const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
     if (whole.size() < std::max(copies.size(), wanted)) {
       ++out_.short_of_copies;
@@ -195,8 +197,8 @@ class Summary {
     const size_t to_change = needed.to_elect == 0 ? consensus::majority(copies.size()) : needed.to_elect;
     stranded_ += heard < to_change || (needed.to_elect != 0 && heard < needed.to_answer) ? 1 : 0;
     if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
-    if (heard < needed.to_answer && needed.to_elect != 0 && outlives_silence(copies, claim))
-      needed = needed_of(range.replication, heard);
+    if (heard < needed.to_answer && needed.to_elect != 0 && leads_without_lost_replicas(copies, claim))
+      needed = quorum_sizes_of(range.replication, heard);
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
       lacks_quorum_ = lacks_quorum_ || needed.to_elect == 0;
@@ -204,7 +206,7 @@ class Summary {
     } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
     } else {
-      count_decisive(whole, std::max(needed.to_write, needed.to_elect));
+      count_critical_nodes(whole, std::max(needed.to_write, needed.to_elect));
     }
   }
 
@@ -216,7 +218,7 @@ class Summary {
 
   // Votes and log entries are not relayed. So a range survives a loss only if one of the remaining replicas has links
   // of its own to a quorum.
-  void count_decisive(const std::vector<NodeId>& whole, size_t quorum) {
+  void count_critical_nodes(const std::vector<NodeId>& whole, size_t quorum) {
     bool at_risk = whole.size() <= quorum;
     for (const NodeId lost : whole) {
       const auto could_lead = [&](NodeId leader) {
@@ -232,7 +234,7 @@ class Summary {
 
   // ---- messages ----
 
-  void tell(const char* name, std::string text, std::string hint, bool error = false) {
+  void add_health_message(const char* name, std::string text, std::string hint, bool error = false) {
     out_.messages.push_back({name, error, std::move(text), std::move(hint)});
   }
   void blame(std::vector<NodeId> nodes, const char* name, std::string text, std::string hint) {
@@ -280,7 +282,7 @@ class Summary {
       return fmt::format("It runs: {} hears it, and passes commands on. Check the network between this node and {}.",
                          name_of(*witness), addresses.front());
     }
-    if (std::ranges::all_of(silent, [](const ViewedNode* node) { return runs(*node); })) {
+    if (std::ranges::all_of(silent, [](const ViewedNode* node) { return is_process_running(*node); })) {
       return fmt::format("Heartbeats still come from there. Check the firewalls and the MTU on the way to {}.",
                          fmt::join(addresses, ", "));
     }
@@ -292,13 +294,14 @@ class Summary {
                               (*staying)->id.value);
   }
 
-  void tell_ranges() {
+  void report_ranges() {
     const auto silent = nodes_that([&](const ViewedNode& node) { return !reachable(node.id) && !node.given_up; });
     const bool recovers = std::ranges::any_of(view_.nodes, &ViewedNode::given_up);
-    const auto full = nodes_that([&](const ViewedNode& node) { return reports(node) && !node.report->has_room; });
+    const auto full =
+        nodes_that([&](const ViewedNode& node) { return has_valid_report(node) && !node.report->has_room; });
     std::string hint;
     std::vector<const ViewedNode*> stopped = silent;
-    const bool some_run = std::erase_if(stopped, [](const ViewedNode* node) { return runs(*node); }) > 0;
+    const bool some_run = std::erase_if(stopped, [](const ViewedNode* node) { return is_process_running(*node); }) > 0;
     if (!stopped.empty()) hint = "Start " + names_of(stopped) + " again, or check the network.";
     if (some_run) {
       hint +=
@@ -312,23 +315,24 @@ class Summary {
     if (silent.empty() && stranded_ > 0 && recovers) hint = "`cairnd job list` shows how far the recovery is.";
     if (out_.leaderless > 0) {
       const bool only_system = system_leaderless_ && out_.leaderless == 1 && out_.ranges > 1;
-      tell("no_leader",
-           only_system           ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
-           : view_.nodes.empty() ? "this node does not know the ranges yet: commands fail"
-                                 : fmt::format("{} no leader{}: commands on their keys fail",
-                                               of_ranges(out_.leaderless), lacks_quorum_ ? " or no quorum" : ""),
-           hint.empty() ? "The logs of the nodes that hold them say why no leader is elected." : hint, true);
+      add_health_message(
+          "no_leader",
+          only_system           ? "range 0 has no leader: keys are served, but nothing in the cluster can be changed"
+          : view_.nodes.empty() ? "this node does not know the ranges yet: commands fail"
+                                : fmt::format("{} no leader{}: commands on their keys fail", of_ranges(out_.leaderless),
+                                              lacks_quorum_ ? " or no quorum" : ""),
+          hint.empty() ? "The logs of the nodes that hold them say why no leader is elected." : hint, true);
     }
     if (out_.refusing > 0) {
       if (!full.empty()) hint += (hint.empty() ? "" : " ") + ("Free up space on the disk of " + names_of(full) + ".");
-      tell("writes_refused",
-           fmt::format("{} too few replicas that can take a write: their keys can only be read",
-                       of_ranges(out_.refusing)),
-           hint.empty() ? "`cairnd range list` shows their replicas." : hint, true);
+      add_health_message("writes_refused",
+                         fmt::format("{} too few replicas that can take a write: their keys can only be read",
+                                     of_ranges(out_.refusing)),
+                         hint.empty() ? "`cairnd range list` shows their replicas." : hint, true);
     }
   }
 
-  void tell_nodes() {
+  void report_nodes() {
     auto silent = nodes_that([&](const ViewedNode& node) {
       return !reachable(node.id) && !node.stands_still && !explains_silence(view_, node);
     });
@@ -342,7 +346,7 @@ class Summary {
                 : silence_hint(silent));
     }
     for (const ViewedNode& node : view_.nodes) {
-      if (!reports(node) || !reachable(node.id)) continue;
+      if (!has_valid_report(node) || !reachable(node.id)) continue;
       if (!node.report->has_room) {
         blame({node.id}, "disk_full", name_of(node) + " has no disk space left: it takes no writes",
               "Delete keys, or free space on the file system of its data_dir; the node resumes automatically.");
@@ -368,20 +372,21 @@ class Summary {
                                 node.id.value));
       }
     }
-    tell_slow_nodes();
-    tell_compactions();
-    tell_lags();
+    report_slow_nodes();
+    report_compactions();
+    report_lags();
     if (never_made_ > 0) {
-      tell("copies_missing",
-           fmt::format("{} fewer replicas than the {} configured", of_ranges(never_made_), most_wanted_),
-           "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
-           "their data.");
+      add_health_message(
+          "copies_missing",
+          fmt::format("{} fewer replicas than the {} configured", of_ranges(never_made_), most_wanted_),
+          "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
+          "their data.");
     }
   }
 
-  void tell_compactions() {
+  void report_compactions() {
     const auto lagging = nodes_that([&](const ViewedNode& node) {
-      return reports(node) && reachable(node.id) && node.report->facts && node.report->facts->compactions_lag;
+      return has_valid_report(node) && reachable(node.id) && node.report->facts && node.report->facts->compactions_lag;
     });
     if (lagging.empty()) return;
     blame(ids_of(lagging), "compactions_lag",
@@ -393,13 +398,13 @@ class Summary {
   }
 
   // A disk is reported as slow only if other nodes' disks are fast. If all are slow, the cause is the load.
-  void tell_slow_nodes() {
-    const auto heard = nodes_that([&](const ViewedNode& node) { return reports(node) && reachable(node.id); });
+  void report_slow_nodes() {
+    const auto heard = nodes_that([&](const ViewedNode& node) { return has_valid_report(node) && reachable(node.id); });
     const auto fine = static_cast<size_t>(
         std::ranges::count(heard, DiskPace::kFine, [](const ViewedNode* node) { return node->report->disk; }));
     for (const ViewedNode& node : view_.nodes) {
       const bool is_there = reachable(node.id) || node.stands_still;
-      const DiskPace pace = is_there && reports(node) ? node.report->disk : DiskPace::kFine;
+      const DiskPace pace = is_there && has_valid_report(node) ? node.report->disk : DiskPace::kFine;
       if (pace == DiskPace::kHung || (pace == DiskPace::kSlow && 2 * fine >= heard.size())) {
         blame({node.id}, "disk_slow",
               fmt::format("the disk of {} {}", name_of(node),
@@ -414,11 +419,11 @@ class Summary {
     }
   }
 
-  void tell_lags() {
+  void report_lags() {
     std::map<NodeId, HealthReport::Lag> worst;
     for (const ViewedNode& node : view_.nodes) {
       // All followers seem slow to a leader whose own network is faulty.
-      if (!reports(node) || node.ailment != Ailment::kNone) continue;
+      if (!has_valid_report(node) || node.ailment != Ailment::kNone) continue;
       for (const HealthReport::Lag& lag : node.report->lags) {
         if (view_.ill_links.contains(NetworkDiagnosis::link(node.id, lag.node))) continue;
         HealthReport::Lag& known = worst[lag.node];
@@ -438,17 +443,18 @@ class Summary {
 
   // Warns which further node failure would stop ranges. It does so only if a replica or a link has failed already, so
   // that a cluster that is small by choice gets no warning.
-  void tell_next_failure() {
+  void report_next_failure() {
     if ((out_.short_of_copies == 0 && !has_cuts_) || out_.decisive.empty()) return;
     const auto worst = std::ranges::max_element(out_.decisive, {}, [](const auto& entry) { return entry.second; });
     const ViewedNode* node = find(worst->first);
     if (node == nullptr) return;
-    tell("next_failure", fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
-         "Do not stop it until the other problems are fixed.");
+    add_health_message("next_failure",
+                       fmt::format("if {} fails too, {} take no writes", name_of(*node), ranges_text(worst->second)),
+                       "Do not stop it until the other problems are fixed.");
   }
 
   // Compares each clock with the median, so that all nodes blame the same wrong clock.
-  void tell_clocks() {
+  void report_clocks() {
     std::vector<std::pair<int64_t, const ViewedNode*>> clocks;
     for (const ViewedNode& node : view_.nodes) {
       if (node.id == view_.self) clocks.emplace_back(0, &node);
@@ -468,14 +474,14 @@ class Summary {
     }
   }
 
-  void tell_feeds() {
+  void report_feeds() {
     for (const ViewedNode& node : view_.nodes) {
-      if (!reports(node)) continue;
+      if (!has_valid_report(node)) continue;
       for (const HealthReport::Feed& feed : node.report->feeds) feed.join(out_.feeds);
     }
     for (const HealthReport::Feed& feed : out_.feeds) {
       if (feed.lags) {
-        tell(
+        add_health_message(
             "feed_lags",
             fmt::format("the feed of keyspace {} {}: changes have waited for {} s, and its largest queue has {}{}{}",
                         feed.keyspace, feed.trouble.empty() ? "lags" : "cannot write to its stream", feed.lag_ms / 1000,
@@ -486,9 +492,10 @@ class Summary {
                   "narrow the feed with --feed-events and --feed-prefix.");
       }
       if (feed.has_dropped) {
-        tell("feed_gap",
-             fmt::format("the feed of keyspace {} has dropped changes, because a queue was full", feed.keyspace),
-             "Its readers see the entry `gap`, and have to scan the keyspace again. This message stays for 5 minutes.");
+        add_health_message(
+            "feed_gap",
+            fmt::format("the feed of keyspace {} has dropped changes, because a queue was full", feed.keyspace),
+            "Its readers see the entry `gap`, and have to scan the keyspace again. This message stays for 5 minutes.");
       }
     }
   }

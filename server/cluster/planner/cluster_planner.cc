@@ -21,7 +21,7 @@ constexpr Duration kTransferPause = 2 * kSecond;
 constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
 
 // Whether the node should not be a voter of the system range, because it is unknown, leaving or dead.
-bool unfit(const PlannerFacts& facts, NodeId node) {
+bool is_unfit_voter(const PlannerFacts& facts, NodeId node) {
   const auto record = facts.directory->nodes().find(node);
   if (record == facts.directory->nodes().end()) return true;
   return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
@@ -32,7 +32,7 @@ bool keeps_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
          peer.match.value + kPromotionLag >= facts.group0->commit.value;
 }
 
-void shift(consensus::Member member, std::vector<consensus::Member>& from, std::vector<consensus::Member>& to) {
+void move_member(consensus::Member member, std::vector<consensus::Member>& from, std::vector<consensus::Member>& to) {
   std::erase(from, member);
   to.insert(std::ranges::upper_bound(to, member), member);
 }
@@ -43,7 +43,7 @@ sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId
   sharding::Crowding found;
   if (!nodes.contains(node)) return found;
   for (const consensus::Member& voter : facts.group0->configuration.voters) {
-    if (voter.node != node && voter.node != going && !unfit(facts, voter.node))
+    if (voter.node != node && voter.node != going && !is_unfit_voter(facts, voter.node))
       found.add(nodes.at(node), nodes.at(voter.node));
   }
   return found;
@@ -56,7 +56,7 @@ std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predica
   std::optional<consensus::Member> best;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    if (peer.voter || unfit(facts, node) || !keeps_up(facts, peer) || !may_vote(node)) continue;
+    if (peer.voter || is_unfit_voter(facts, node) || !keeps_up(facts, peer) || !may_vote(node)) continue;
     if (!best || voter_crowding(facts, node, going) < voter_crowding(facts, best->node, going)) best = peer.member;
   }
   return best;
@@ -83,8 +83,8 @@ std::optional<consensus::ChangeConfig> spreading_change(const PlannerFacts& fact
     const auto coming = best_learner(facts, may_vote, going.node);
     if (!coming || voter_crowding(facts, coming->node, going.node) >= crowding(going)) continue;
     consensus::ChangeConfig change{configuration.voters, configuration.learners};
-    shift(*coming, change.learners, change.voters);
-    shift(going, change.voters, change.learners);
+    move_member(*coming, change.learners, change.voters);
+    move_member(going, change.voters, change.learners);
     return change;
   }
   return std::nullopt;
@@ -99,17 +99,17 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
     return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
   };
   const auto coming = best_learner(facts, [](NodeId) { return true; });
-  if (coming && count([&](NodeId node) { return !unfit(facts, node); }) < kSystemVotersMax)
-    shift(*coming, change.learners, change.voters);
+  if (coming && count([&](NodeId node) { return !is_unfit_voter(facts, node); }) < kSystemVotersMax)
+    move_member(*coming, change.learners, change.voters);
   const auto staying = static_cast<size_t>(
       std::ranges::count_if(facts.directory->nodes(), [](const auto& node) { return !node.second.leaves(); }));
   const size_t others = change.voters.size() - 1;
   const auto going = std::ranges::find_if(configuration.voters, [&](const consensus::Member& voter) {
     const size_t heard = count([&](NodeId node) { return node != voter.node && facts.reaches(node); });
-    return voter.node != facts.self && unfit(facts, voter.node) && 2 * heard > others;
+    return voter.node != facts.self && is_unfit_voter(facts, voter.node) && 2 * heard > others;
   });
   if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
-    shift(*going, change.voters, change.learners);
+    move_member(*going, change.voters, change.learners);
   return change.voters == configuration.voters ? spreading_change(facts) : std::optional(change);
 }
 
@@ -123,11 +123,11 @@ std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
     const bool gone = record.membership == Membership::kGone;
     const consensus::Member member{id, ReplicaId{id.value}};
     if (!gone && configuration.find(id) == nullptr) {
-      shift(member, change.voters, change.learners);
+      move_member(member, change.voters, change.learners);
       return change;
     }
     if (facts.directory->cluster()->given_up.contains(id) && configuration.is_voter(id))
-      shift(member, change.voters, change.learners);
+      move_member(member, change.voters, change.learners);
     // A removed node stays a learner while it is reachable, so that it learns of its removal from the log.
     if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
   }
@@ -135,7 +135,7 @@ std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
 }
 
 // Below format level 4, range descriptors have no preferred leader. This recomputes it from the initial placement.
-std::map<RangeId, NodeId> first_preferred(const Directory& directory) {
+std::map<RangeId, NodeId> initial_preferred_leaders(const Directory& directory) {
   std::set<NodeId> members;
   for (const auto& [id, range] : directory.ranges()) {
     for (const auto& [node, replica] : range.members) members.insert(node);
@@ -163,7 +163,8 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
     if (row) rows.push_back(&*row);
   }
   std::ranges::sort(rows, {}, &sharding::RangeDescriptor::start_key);
-  const auto placed = rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : first_preferred(directory);
+  const auto placed =
+      rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : initial_preferred_leaders(directory);
   std::map<KeyspaceId, std::vector<sharding::RangeFacts>> all;
   for (const sharding::RangeDescriptor* row : rows) {
     std::vector<sharding::RangeFacts>& ranges = all[row->keyspace_id];
@@ -182,7 +183,7 @@ bool lends_slots(const Directory& directory, KeyspaceId keyspace) {
 }
 
 // Creates the ranges of a new cluster once enough nodes have joined. One log entry holds all their configurations.
-PlannedStep first_ranges(const PlannerFacts& facts) {
+PlannedStep plan_initial_ranges(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   const ClusterRecord& cluster = *directory.cluster();
   const size_t wanted = std::min<size_t>(cluster.initial_nodes, kSystemVotersMax);
@@ -215,7 +216,7 @@ PlannedStep first_ranges(const PlannerFacts& facts) {
 
 // Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
 // is set to their number.
-std::map<NodeId, size_t> hearers(const PlannerFacts& facts, size_t& alive) {
+std::map<NodeId, size_t> count_observers(const PlannerFacts& facts, size_t& alive) {
   std::map<NodeId, size_t> heard_by;
   alive = 1;
   for (const auto& [id, node] : facts.nodes) {
@@ -244,25 +245,25 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   const std::optional<consensus::ChangeConfig> members = membership(facts);
   if (directory.ranges().empty()) {
     if (members) return *members;
-    return facts.group0->configuration.joint() ? PlannedStep{} : first_ranges(facts);
+    return facts.group0->configuration.joint() ? PlannedStep{} : plan_initial_ranges(facts);
   }
-  if (auto step = higher_level(facts)) return std::move(*step);
+  if (auto step = plan_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
   if (directory.level() >= kOrdersLevel && !directory.foreign()) {
     if (rows_name_preferred(directory)) {
       change = director_.next(facts);
     } else {
-      for (const auto& [id, node] : first_preferred(directory))
+      for (const auto& [id, node] : initial_preferred_leaders(directory))
         change.ranges[id].emplace(*directory.find_range(id)).preferred = node;
     }
   }
   if (SystemRows rows = rows_of(std::move(change), facts); !rows.rows.empty()) return rows;
   if (members) return *members;
-  return other_leader(facts).value_or(PlannedStep{});
+  return plan_leader_transfer(facts).value_or(PlannedStep{});
 }
 
 // Transfers the leadership of the system range if this node is drained or being decommissioned.
-std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
+std::optional<PlannedStep> Planner::plan_leader_transfer(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
     return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
@@ -271,7 +272,8 @@ std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
   const consensus::PeerStatus* best = nullptr;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    const bool better = is_up(node) || (unfit(facts, facts.self) && !unfit(facts, node) && best == nullptr);
+    const bool better =
+        is_up(node) || (is_unfit_voter(facts, facts.self) && !is_unfit_voter(facts, node) && best == nullptr);
     if (peer.voter && better && keeps_up(facts, peer)) best = &peer;
   }
   if (best == nullptr) return std::nullopt;
@@ -281,7 +283,7 @@ std::optional<PlannedStep> Planner::other_leader(const PlannerFacts& facts) {
 
 // Raises the cluster's format level once all nodes have supported a higher one for the upgrade delay. Until then an
 // operator can still downgrade.
-std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
+std::optional<PlannedStep> Planner::plan_level_upgrade(const PlannerFacts& facts) {
   if (facts.directory->level() >= kBuildLevel) return std::nullopt;
   uint32_t level = kBuildLevel;
   for (const auto& [id, record] : facts.directory->nodes()) {
@@ -303,7 +305,7 @@ std::optional<PlannedStep> Planner::higher_level(const PlannerFacts& facts) {
 std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   size_t alive = 0;
-  std::map<NodeId, size_t> heard_by = hearers(facts, alive);
+  std::map<NodeId, size_t> heard_by = count_observers(facts, alive);
   std::map<NodeId, sharding::NodeFacts> states;
   for (const auto& [id, record] : directory.nodes()) {
     const PlannedNode& node = facts.node(id);

@@ -36,8 +36,8 @@ class Planner {
   SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
 
  private:
-  std::optional<PlannedStep> higher_level(const PlannerFacts& facts);
-  std::optional<PlannedStep> other_leader(const PlannerFacts& facts);
+  std::optional<PlannedStep> plan_level_upgrade(const PlannerFacts& facts);
+  std::optional<PlannedStep> plan_leader_transfer(const PlannerFacts& facts);
   std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
 
   RangeDirector director_;

@@ -18,7 +18,9 @@ std::string keyspace_name(const Directory& directory, KeyspaceId id) {
   return is_default(id) ? "default" : directory.keyspace(id).name;
 }
 
-bool loses_keys(const SizeLimit& limit) { return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction; }
+bool has_eviction(const SizeLimit& limit) {
+  return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction;
+}
 
 // Returns the name of a keyspace whose change feed writes to a stream in `keyspace` and passes `test`, or an empty
 // string.
@@ -60,7 +62,7 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
 
 // Returns the list Feed::ended with the feed `before` appended. A few earlier feeds stay in the list, because their end
 // may not have been written to their streams yet.
-std::string with_ended(const Feed& before, uint32_t level) {
+std::string ended_feeds_with(const Feed& before, uint32_t level) {
   if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
   std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);
   if (all.size() == kEndedFeedsMax) all.erase(all.begin());
@@ -81,7 +83,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
                                         keyspace_name(directory, feed.keyspace));
   if (feed.keyspace == source) return place + " itself; create another keyspace with a prefix of the stream";
   if (consensus::is_convergent(feed.keyspace)) return place + ", which is eventually consistent";
-  if (loses_keys(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
+  if (has_eviction(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
   if (Feed::decode(directory.feed(feed.keyspace)).is_on()) return place + ", which has a feed";
   const auto is_taken = [&](KeyspaceId other, std::string_view key) { return other != source && key == feed.stream; };
   const std::string rival = source_of_stream(directory, feed.keyspace, is_taken);
@@ -111,7 +113,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
   if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   const Feed before = Feed::decode(directory.feed(id));
   Feed feed = Feed::decode(request.text);
-  const std::string ended = with_ended(before, directory.level());
+  const std::string ended = ended_feeds_with(before, directory.level());
   DirectoryChange change;
   if (feed.stream.empty()) {
     change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
@@ -167,7 +169,7 @@ std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId ke
 }
 
 std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
-  const std::string source = loses_keys(limit) ? source_of_stream(directory, keyspace) : "";
+  const std::string source = has_eviction(limit) ? source_of_stream(directory, keyspace) : "";
   return source.empty() ? "" : fmt::format("it has the stream of the feed of {}, so it cannot evict", source);
 }
 

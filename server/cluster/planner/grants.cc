@@ -49,7 +49,7 @@ class Grant {
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
-      case Request::Kind::kMove: CAIRN_TRY_VOID(request_.serial != 0 ? take_back() : move()); break;
+      case Request::Kind::kMove: CAIRN_TRY_VOID(request_.serial != 0 ? cancel_order() : move()); break;
       case Request::Kind::kTransfer: CAIRN_TRY_VOID(transfer()); break;
       case Request::Kind::kDrain: CAIRN_TRY_VOID(drain()); break;
       case Request::Kind::kResume: CAIRN_TRY_VOID(resume()); break;
@@ -79,7 +79,7 @@ class Grant {
 
   // Returns the range's descriptor if a new change may be ordered for it. With `whole`, all its replicas must be
   // healthy.
-  Result<sharding::RangeDescriptor> free_range(RangeId id, bool whole) const {
+  Result<sharding::RangeDescriptor> range_without_order(RangeId id, bool whole) const {
     if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
@@ -97,7 +97,7 @@ class Grant {
   Result<sharding::RangeDescriptor> range_to_reshape(RangeId id) const {
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
-    if (protocol == consensus::Protocol::kRaft) return free_range(id, true);
+    if (protocol == consensus::Protocol::kRaft) return range_without_order(id, true);
     return refusal("the ranges of a keyspace with the consensus {} keep their bounds", to_string(protocol));
   }
 
@@ -132,7 +132,7 @@ class Grant {
     CAIRN_TRY(const auto left, range_to_reshape(request_.range));
     const auto* next = directory_.range_map().span_behind(left);
     if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
-    CAIRN_TRY(const auto right, free_range(next->range, true));
+    CAIRN_TRY(const auto right, range_without_order(next->range, true));
     for (const auto& [node, replica] : left.members) {
       if (right.replica_on(node).value == 0) CAIRN_TRY_VOID(check_destination(node));
     }
@@ -147,7 +147,7 @@ class Grant {
   }
 
   Result<void> move() {
-    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY(const auto row, range_without_order(request_.range, false));
     CAIRN_TRY_VOID(member(request_.from));
     CAIRN_TRY_VOID(check_destination(request_.node));
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
@@ -178,7 +178,7 @@ class Grant {
   // Cancels a range's pending change by ordering a move to its current members, as RangeDirector does. That is safe at
   // any stage: the descriptor lists the old replicas until the system range records the end, and only the system range
   // decides a merge.
-  Result<void> take_back() {
+  Result<void> cancel_order() {
     const sharding::RangeDescriptor* row = directory_.find_range(request_.range);
     if (row == nullptr || row->serial != request_.serial || !directory_.with_orders().contains(row->id))
       return Error{ErrorCode::kNotFound, "it is too late: that job has ended"};
@@ -190,7 +190,7 @@ class Grant {
           row->id.value, row->id.value);
     }
     if (row->order.kind == sharding::RangeOrder::Kind::kMove) {
-      CAIRN_TRY_VOID(may_stay(*row));
+      CAIRN_TRY_VOID(check_cancellable(*row));
     } else if (const sharding::RangeDescriptor* other = directory_.find_range(row->order.other)) {
       rows.push_back(other);
     }
@@ -201,7 +201,7 @@ class Grant {
 
   // Refuses a cancellation if the planner would order the same change again, or if undoing it may wait for an
   // unreachable node.
-  Result<void> may_stay(const sharding::RangeDescriptor& row) const {
+  Result<void> check_cancellable(const sharding::RangeDescriptor& row) const {
     if (row.order.members == row.members)
       return refusal("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
     for (const auto& member : row.members) {
@@ -223,7 +223,7 @@ class Grant {
   }
 
   Result<void> transfer() {
-    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY(const auto row, range_without_order(request_.range, false));
     CAIRN_TRY_VOID(check_destination(request_.node));
     if (row.replica_on(request_.node).value == 0)
       return refusal("node {} has no replica of range {}", request_.node.value, row.id.value);
@@ -355,7 +355,7 @@ std::string reply_of(const Result<DirectoryChange>& granted) {
   return text + "\r\n";
 }
 
-std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
+std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts) {
   std::vector<std::string> found;
   for (const auto& [id, row] : facts.directory->ranges()) {
     if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
@@ -378,7 +378,7 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
   return found;
 }
 
-std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+std::vector<std::string> blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   std::vector<std::string> found;
   if (!has_quorums(row, facts)) found.push_back(fmt::format("most replicas of range {} do not answer", row.id.value));
   for (const auto& member : row.joining) {

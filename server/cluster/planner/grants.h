@@ -25,8 +25,8 @@ Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts)
 std::string reply_of(const Result<DirectoryChange>& granted);
 
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.
-std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts);
+std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts);
 // The reasons, as sentences, why the planned move, split or merge of a range cannot be carried out just now.
-std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
+std::vector<std::string> blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

@@ -230,7 +230,8 @@ Request index_change(KeyspaceId keyspace, search::Words words) {
   return request;
 }
 
-const search::Definition* index_beside_rule(const Directory& directory, KeyspaceId keyspace, std::string_view prefix) {
+const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,
+                                                        std::string_view prefix) {
   for (const IndexRecord::Index& index : directory.indexes(keyspace).record.indexes) {
     if (overlaps(index.definition, prefix)) return &index.definition;
   }

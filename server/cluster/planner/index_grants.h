@@ -19,6 +19,7 @@ Request index_change(KeyspaceId keyspace, search::Words words);
 Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);
 
 // Returns an index of the keyspace that would lose keys if a rule sent this prefix to another keyspace, or null.
-const search::Definition* index_beside_rule(const Directory& directory, KeyspaceId keyspace, std::string_view prefix);
+const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,
+                                                        std::string_view prefix);
 
 }  // namespace cairn::server

@@ -49,7 +49,7 @@ void JobHistory::observe(const Directory& directory) {
   for (auto entry = running_.begin(); entry != running_.end();) {
     advance(entry->second, directory);
     if (entry->second.job.has_ended()) {
-      keep(std::move(entry->second));
+      record_ended(std::move(entry->second));
       entry = running_.erase(entry);
     } else {
       ++entry;
@@ -74,9 +74,9 @@ void JobHistory::observe_nodes(const Directory& directory) {
       if (!leaving_.insert(id).second) continue;
       std::erase_if(ended_.back(), [name = decommission_id(id)](const Entry& entry) { return entry.job.id == name; });
     } else if (leaving_.erase(id) != 0) {
-      Entry entry{.job = job_of_leaving(record), .ids = {decommission_id(id)}};
+      Entry entry{.job = decommission_job(record), .ids = {decommission_id(id)}};
       entry.job.end(Job::State::kCancelled, "an operator has resumed the node");
-      keep(std::move(entry));
+      record_ended(std::move(entry));
     }
   }
 }
@@ -86,7 +86,7 @@ void JobHistory::forget_running() {
   leaving_.clear();
 }
 
-void JobHistory::keep(Entry entry) {
+void JobHistory::record_ended(Entry entry) {
   CAIRN_ASSERT(entry.job.has_ended());
   std::deque<Entry>& kept = ended_.at(entry.by_operator ? 1 : 0);
   entry.order = {};

@@ -48,7 +48,7 @@ class JobHistory {
 
   static void advance(Entry& entry, const Directory& directory);
   void observe_nodes(const Directory& directory);
-  void keep(Entry entry);
+  void record_ended(Entry entry);
   template <class Test>
   const Entry* find_entry(const Test& test) const;
 

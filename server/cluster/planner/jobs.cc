@@ -18,14 +18,14 @@ Job with_state(Job job) {
   return job;
 }
 
-Job progress_of_leaving(const NodeRecord& node, const PlannerFacts& facts) {
-  Job job = job_of_leaving(node);
+Job decommission_progress(const NodeRecord& node, const PlannerFacts& facts) {
+  Job job = decommission_job(node);
   if (job.has_ended()) return job;
   const auto held = static_cast<uint64_t>(std::ranges::count_if(
       facts.directory->ranges(), [&](const auto& range) { return range.second.replica_on(node.id).value != 0; }));
   job.total = std::max(held, node.leaves_with);
   job.done = job.total - held;
-  job.blocked_by = hindrances(node.id, facts);
+  job.blocked_by = blocking_reasons(node.id, facts);
   return with_state(std::move(job));
 }
 
@@ -94,7 +94,7 @@ Job job_of_order(const sharding::RangeDescriptor& row) {
           .serial = row.serial};
 }
 
-Job job_of_leaving(const NodeRecord& node) {
+Job decommission_job(const NodeRecord& node) {
   const bool gone = node.membership == Membership::kGone;
   return {.id = decommission_id(node.id),
           .kind = Job::Kind::kDecommission,
@@ -130,12 +130,12 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   std::vector<Job> jobs;
   if (recovers) jobs.push_back(job_of_recovery(facts));
   for (const auto& [id, record] : directory.all_nodes()) {
-    if (record.leaves()) jobs.push_back(progress_of_leaving(record, facts));
+    if (record.leaves()) jobs.push_back(decommission_progress(record, facts));
   }
   for (const RangeId range : directory.with_orders()) {
     const sharding::RangeDescriptor& row = *directory.find_range(range);
     Job job = job_of_order(row);
-    job.blocked_by = hindrances(row, facts);
+    job.blocked_by = blocking_reasons(row, facts);
     jobs.push_back(with_state(std::move(job)));
   }
   for (const auto& [keyspace, known] : directory.all_indexes()) {

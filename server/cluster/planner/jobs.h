@@ -77,7 +77,7 @@ std::string taken_back_mark(std::string_view job);
 
 // These describe a job that runs, without its progress and without what blocks it.
 Job job_of_order(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
-Job job_of_leaving(const NodeRecord& node);
+Job decommission_job(const NodeRecord& node);
 
 // Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
 // that are being built.

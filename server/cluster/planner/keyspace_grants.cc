@@ -110,7 +110,7 @@ class KeyspaceGrant {
         edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
-    if (const auto mistake = mistake_in_shape(wanted_)) return objection("{}", mistake->text);
+    if (const auto mistake = check_name_and_sharding(wanted_)) return objection("{}", mistake->text);
     if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
     if (directory_.keyspaces().size() > kKeyspacesMax)
       return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
@@ -134,7 +134,7 @@ class KeyspaceGrant {
                         (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) | id_bits_of(wanted_.sharding)};
     KeyspaceRecord record = wanted_;
     record.rules.clear();
-    CAIRN_TRY_VOID(choose(id, record));
+    CAIRN_TRY_VOID(apply_settings(id, record));
     CAIRN_TRY_VOID(add(id, record));
     if ((ordered || compound) && !directory_.keyspaces().contains(kCursorKeyspace))
       CAIRN_TRY_VOID(
@@ -146,7 +146,7 @@ class KeyspaceGrant {
   Result<DirectoryChange> change() {
     CAIRN_TRY(const KeyspaceId id, existing());
     KeyspaceRecord record = directory_.keyspace(id);
-    CAIRN_TRY_VOID(choose(id, record));
+    CAIRN_TRY_VOID(apply_settings(id, record));
     edits_.change.keyspaces[id] = record;
     return done(fmt::format("keyspace {} is changed", record.name));
   }
@@ -221,7 +221,7 @@ class KeyspaceGrant {
   }
 
   // Validates and applies the settings that can be changed after a keyspace is created.
-  Result<void> choose(KeyspaceId id, KeyspaceRecord& record) const {
+  Result<void> apply_settings(KeyspaceId id, KeyspaceRecord& record) const {
     CAIRN_TRY_VOID(check_rebalancing(record.sharding, wanted_.rebalancing));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
@@ -253,7 +253,7 @@ class KeyspaceGrant {
       return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
-      CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
+      CAIRN_TRY(const KeyspaceId from, previous_owner_of(id, record, rule.prefix));
       if (is_closed(from))
         return objection("the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
       record.rules.push_back({rule.prefix, from});
@@ -263,7 +263,7 @@ class KeyspaceGrant {
 
   // Returns the keyspace that has owned the keys with `prefix` so far. The prefix may extend an active rule of another
   // keyspace; any other overlap is an error.
-  Result<KeyspaceId> giver_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
+  Result<KeyspaceId> previous_owner_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
     CAIRN_TRY_VOID(check_prefix(prefix));
     if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
     std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
@@ -286,7 +286,7 @@ class KeyspaceGrant {
     if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
     if (consensus::is_convergent(giver))
       return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
-    if (const search::Definition* index = index_beside_rule(directory_, giver, prefix))
+    if (const search::Definition* index = index_conflicting_with_prefix(directory_, giver, prefix))
       return objection("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
                        sharding::quoted(index->name));
     if (const std::string why = feed_objection_to_rule(directory_, giver, prefix); !why.empty())
@@ -347,7 +347,7 @@ Result<void> check_prefix(std::string_view prefix) {
   return {};
 }
 
-std::optional<KeyspaceMistake> mistake_in_shape(const KeyspaceRecord& wanted) {
+std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wanted) {
   if (const Result<void> good = check_keyspace_name(wanted.name); !good)
     return KeyspaceMistake{"name", good.error().message};
   if (wanted.name == "system" || wanted.name == kCursorsName)
@@ -425,7 +425,7 @@ void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
   }
 }
 
-bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
+bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
   const std::vector<std::string> wanted = fences_of(directory)[keyspace];
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
@@ -436,7 +436,7 @@ bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory) {
   for (const auto& [id, record] : directory.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {
-      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && fences_stand(directory, rule.from)))
+      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && ranges_enforce_rules(directory, rule.from)))
         return std::pair(id, rule);
     }
   }

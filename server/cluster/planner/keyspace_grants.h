@@ -27,7 +27,7 @@ struct KeyspaceMistake {
   std::string field, text;
 };
 // Checks the name and the sharding of a new keyspace, and the choices that depend on the sharding.
-std::optional<KeyspaceMistake> mistake_in_shape(const KeyspaceRecord& wanted);
+std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wanted);
 Result<void> check_prefix(std::string_view prefix);  // Checks only the length.
 
 // As grant(), for the requests that name a keyspace.
@@ -43,7 +43,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
 void follow_rules(const Directory& directory, RangeChangeOrders& edits);
 // Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces, and
 // have its feed.
-bool fences_stand(const Directory& directory, KeyspaceId keyspace);
+bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);
 // Ends the search for a prefix rule. If a key was `found` in the old keyspace, the rule is dropped. Otherwise it gets

@@ -61,7 +61,7 @@ void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages
   }
 }
 
-void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
+void add_faulty_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
   // Peers treat a node with a hung disk as unreachable. The message `disk_slow` covers that case.
   const bool hangs = node.report != nullptr && node.report->disk == DiskPace::kHung;
   if (node.ailment == Ailment::kSlow) {
@@ -87,7 +87,7 @@ void add_ill_node(const HealthView& view, const HealthView::Node& node, std::vec
   }
 }
 
-void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages) {
+void add_faulty_links(const HealthView& view, std::vector<HealthMessage>& messages) {
   size_t told = 0;
   for (const auto& [link, ailment] : view.ill_links) {
     if (told++ == kLinksToldMax) break;
@@ -109,7 +109,7 @@ void add_ill_links(const HealthView& view, std::vector<HealthMessage>& messages)
   }
 }
 
-bool is_well(const HealthView::Node* node) {
+bool is_healthy_node(const HealthView::Node* node) {
   return node != nullptr && node->reachable && node->ailment == Ailment::kNone;
 }
 
@@ -117,8 +117,9 @@ bool is_well(const HealthView::Node* node) {
 // started, or it reaches few peers.
 bool has_overview(const HealthView& view) {
   const auto members = std::ranges::count(view.nodes, false, &HealthView::Node::given_up);
-  const auto well = std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_well(&node); });
-  return view.briefed && is_well(view.find(view.self)) && 2 * well > members;
+  const auto well =
+      std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_healthy_node(&node); });
+  return view.briefed && is_healthy_node(view.find(view.self)) && 2 * well > members;
 }
 
 // A node that is at one end of several blocked connections is blamed alone. A node without an overview may know only
@@ -129,7 +130,8 @@ void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>&
   std::map<NodeId, size_t> ends;
   for (const HealthView::Node& node : view.nodes) {
     for (const NodeId peer : node.bypasses) {
-      if (!is_well(&node) || !is_well(view.find(peer)) || !links.insert(NetworkDiagnosis::link(node.id, peer)).second)
+      if (!is_healthy_node(&node) || !is_healthy_node(view.find(peer)) ||
+          !links.insert(NetworkDiagnosis::link(node.id, peer)).second)
         continue;
       ++ends[node.id];
       ++ends[peer];
@@ -161,8 +163,8 @@ std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) 
 std::vector<HealthMessage> network_messages(const HealthView& view) {
   std::vector<HealthMessage> messages;
   add_rejections(view, messages);
-  for (const HealthView::Node& node : view.nodes) add_ill_node(view, node, messages);
-  add_ill_links(view, messages);
+  for (const HealthView::Node& node : view.nodes) add_faulty_node(view, node, messages);
+  add_faulty_links(view, messages);
   add_blocked_connections(view, messages);
   return messages;
 }

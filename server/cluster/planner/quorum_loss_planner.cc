@@ -60,7 +60,7 @@ class Rebuild {
       if (!map.has(id)) edits_.change.ranges[id] = std::nullopt;
     }
     for (const auto& [keyspace, record] : directory_.keyspaces()) tile(keyspace, map, cluster);
-    thaw_orphans();
+    cancel_orphaned_merges();
     for (const auto& [node, replicas] : held_) {
       for (const SurvivingReplica& replica : replicas) {
         if (!map.has(replica.shape.id)) cluster.dropped.insert(replica.shape.id);
@@ -100,7 +100,7 @@ class Rebuild {
         return shape->id == span.range && shape->generation == span.generation;
       });
       const RangeDescriptor& range = newer != newer_.end() ? **newer : backed_.at(span.range);
-      if (newer != newer_.end()) follow(range);
+      if (newer != newer_.end()) adopt_leader_view(range);
       RangeDescriptor before = gap;
       before.end_key = range.start_key;
       gap.start_key = range.end_key;
@@ -114,7 +114,7 @@ class Rebuild {
   }
 
   // Overwrites the stored descriptor with the view of the range's leader.
-  void follow(RangeDescriptor shape) {
+  void adopt_leader_view(RangeDescriptor shape) {
     for (const RangeDescriptor* known : {directory_.find_range(shape.id), &std::as_const(shape)}) {
       if (known == nullptr) continue;
       shape.serial = std::max(shape.serial, known->serial);
@@ -144,7 +144,7 @@ class Rebuild {
   }
 
   // Cancels the merges that the recovery has left without a partner. Their ranges would otherwise stay frozen.
-  void thaw_orphans() {
+  void cancel_orphaned_merges() {
     for (const auto& [id, row] : backed_) {
       if (row.order.merges() && !edits_.change.ranges.contains(id))
         edits_.move(row, sharding::nodes_of(row.members), "nodes were given up");
@@ -258,7 +258,7 @@ DirectoryChange QuorumLossPlanner::next(const PlannerFacts& facts) {
   return Rebuild(facts, held).run();
 }
 
-void shed_given_up(const Directory& directory, RangeChangeOrders& edits) {
+void plan_removal_of_lost_nodes(const Directory& directory, RangeChangeOrders& edits) {
   const std::set<NodeId>& lost = directory.cluster()->given_up;
   if (std::ranges::none_of(lost, [&](NodeId id) { return directory.nodes().contains(id); })) return;
   for (const auto& [id, row] : directory.ranges()) {

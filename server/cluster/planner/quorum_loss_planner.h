@@ -64,6 +64,6 @@ class QuorumLossPlanner {
 };
 
 // Plans moves for the ranges that have lost their majority, so that the lost nodes are no longer their members.
-void shed_given_up(const Directory& directory, RangeChangeOrders& edits);
+void plan_removal_of_lost_nodes(const Directory& directory, RangeChangeOrders& edits);
 
 }  // namespace cairn::server

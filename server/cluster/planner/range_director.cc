@@ -51,8 +51,8 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
 
 // Keeps the nodes of a wholly unreachable site from counting as dead. The site may only be partitioned and still accept
 // writes, so its replicas must not be replaced.
-std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCondition> nodes,
-                                                   const PlannerFacts& facts) {
+std::vector<sharding::NodeCondition> keep_partitioned_sites(std::vector<sharding::NodeCondition> nodes,
+                                                            const PlannerFacts& facts) {
   for (sharding::NodeCondition& node : nodes) {
     const auto speaks_for_it = [&](const auto& other) { return other.zone == node.zone && facts.reaches(other.id); };
     if (node.role == NodeRole::kDead && !facts.directory->nodes().at(node.id).leaves() &&
@@ -64,7 +64,7 @@ std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCon
 
 // The placement planner works with hash slots. So a range of an ordered keyspace is given two artificial slots, or one
 // if it cannot split.
-void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
+void assign_artificial_slots(sharding::RangeCondition& range, size_t place, bool splits) {
   range.first_slot = static_cast<uint32_t>(2 * place);
   range.last_slot = range.first_slot + (splits ? 1 : 0);
   if (range.hot_split != 0) range.hot_split = range.last_slot;
@@ -106,7 +106,7 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
          .leader_zones = directory.keyspace(keyspace).leader_zones});
     if (!is_ordered(keyspace)) continue;
     const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
-    stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
+    assign_artificial_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
   }
 }
 
@@ -185,7 +185,7 @@ void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
   }
 }
 
-void give(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
+void issue_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
   switch (order.kind) {
@@ -226,7 +226,7 @@ bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& 
 }
 
 // True: the moves that have ended are not recorded yet, because more of them are about to end.
-bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
+bool RangeDirector::waits_to_batch_moves(const PlannerFacts& facts) {
   if (facts.gather_moves_for == 0) return false;
   size_t moves = 0, ended = 0;
   for (const RangeId id : facts.directory->with_orders()) {
@@ -241,7 +241,7 @@ bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
   return gathers;
 }
 
-void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
+void RangeDirector::complete_order(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.merges()) {
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
@@ -298,7 +298,7 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
   edits.change.ranges[left.id] = edits.change.ranges[right.id] = std::nullopt;
 }
 
-void RangeDirector::judge_fitness(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes) {
+void RangeDirector::update_leader_eligibility(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes) {
   // What this node has seen in an earlier term as leader of the system range is outdated.
   if (facts.now > std::exchange(judged_at_, facts.now) + kFitAfter) fitness_.clear();
   for (sharding::NodeCondition& node : nodes) {
@@ -326,18 +326,18 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
-  const bool gathers = gathers_moves(facts);
+  const bool gathers = waits_to_batch_moves(facts);
   for (const RangeId id : directory.with_orders()) {
     const RangeDescriptor& row = *directory.find_range(id);
-    if (!gathers || row.order.kind != OrderKind::kMove) conclude(facts, row, edits);
+    if (!gathers || row.order.kind != OrderKind::kMove) complete_order(facts, row, edits);
   }
   update_nodes(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
-  judge_fitness(facts, cluster.nodes);
+  update_leader_eligibility(facts, cluster.nodes);
   if (!plan_is_due(facts, cluster.nodes)) return {};
-  shed_given_up(directory, edits);
+  plan_removal_of_lost_nodes(directory, edits);
   if (edits.change.empty()) renew_feeds(facts, edits.change);
   if (edits.change.empty()) follow_rules(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
@@ -351,9 +351,9 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
     cluster.ranges = std::move(ranges);
     cluster.traffic = planned_traffic(facts, keyspace);
     const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
-    cluster.nodes = sites ? sparing_sites(planned_nodes_, facts) : planned_nodes_;
+    cluster.nodes = sites ? keep_partitioned_sites(planned_nodes_, facts) : planned_nodes_;
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
-      give(order, facts, edits);
+      issue_order(order, facts, edits);
   }
   return std::move(edits.change);
 }

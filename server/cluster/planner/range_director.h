@@ -37,10 +37,10 @@ class RangeDirector {
     bool may_lead = true;
     Instant confirmed_at = 0;  // The facts have last agreed with `may_lead` at this time.
   };
-  void judge_fitness(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes);
+  void update_leader_eligibility(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes);
   bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
-  bool gathers_moves(const PlannerFacts& facts);
-  void conclude(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
+  bool waits_to_batch_moves(const PlannerFacts& facts);
+  void complete_order(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
                       const sharding::RangeDescriptor& right, RangeChangeOrders& edits);
   Progress& progress_of(RangeId range, uint64_t serial);

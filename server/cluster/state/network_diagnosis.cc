@@ -67,8 +67,8 @@ struct Found {
 // Finds the nodes and links that look faulty now. Only a loaded link looks slow, so the links of a node with little
 // bandwidth look slow one at a time. A link that is `known` as slow therefore still counts against its ends, and a slow
 // link is attributed to an end for which `is_to_blame` holds.
-Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
-              const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
+Found find_faults(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
+                  const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
   if (all_reach_all(views)) return {views.size(), {}, {}};
   const std::set<NodeId> living = living_nodes(views);
   Found found{living.size(), {}, {}};
@@ -102,7 +102,7 @@ Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ail
 }  // namespace
 
 template <class Subject>
-void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
+void NetworkDiagnosis::DebouncedFaults<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
   for (const auto& [subject, ailment] : found) {
     Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
     // A node that loses many packets seems cut off now and then, and stays slow meanwhile.
@@ -121,9 +121,9 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation) {
   CAIRN_ASSERT(first_probation > 0 && first_probation <= kProbationMax);
-  follow_older_probations(views);
+  track_older_probations(views);
   Found found =
-      examine(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
+      find_faults(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
   // A slow node stays slow while it reaches no majority, because there is no evidence of its recovery.
   for (const auto& [node, view] : views) {
     const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
@@ -136,8 +136,8 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
-  acquit_healthy_ends();
-  for (const Link& link : relieved_links(now, views)) found.links.try_emplace(link, Ailment::kSlow);
+  end_probation_of_healthy_ends();
+  for (const Link& link : slow_links_needing_probation(now, views)) found.links.try_emplace(link, Ailment::kSlow);
   // A link with little bandwidth looks healthy as soon as relays carry its load. So it stays slow, and commands avoid
   // it, while both its ends are on the probation that it has caused.
   const auto is_spared = [&](const auto& link) {
@@ -145,7 +145,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
            link.second.last >= link.second.first + kLinkMovesLeadersAfter && on_probation(link.first.first) &&
            on_probation(link.first.second);
   };
-  std::map<Link, Lasting<Link>::Seen> spared;
+  std::map<Link, DebouncedFaults<Link>::Seen> spared;
   std::ranges::copy_if(links_.seen, std::inserter(spared, spared.end()), is_spared);
   links_.update(now, found.links);
   for (const auto& [link, seen] : spared) {
@@ -166,7 +166,7 @@ std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(
 }
 
 // A link whose fault has been traced to a slow end no longer counts against its other end.
-void NetworkDiagnosis::acquit_healthy_ends() {
+void NetworkDiagnosis::end_probation_of_healthy_ends() {
   for (const Link& link : links_.confirmed | std::views::keys) {
     if (of(link.first) != Ailment::kSlow && of(link.second) != Ailment::kSlow) continue;
     const NodeId end = of(link.first) == Ailment::kSlow ? link.second : link.first;
@@ -180,8 +180,8 @@ void NetworkDiagnosis::acquit_healthy_ends() {
 
 // Returns the slow links that would be forgotten now, and have caused no probation. Such a link may look well only
 // because a relay has its load. So it is found slow once more, which puts its ends on probation.
-std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::relieved_links(Instant now,
-                                                                     const std::map<NodeId, LinkView>& views) const {
+std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::slow_links_needing_probation(
+    Instant now, const std::map<NodeId, LinkView>& views) const {
   std::vector<Link> relieved;
   for (const auto& [link, seen] : links_.seen) {
     if (links_.of(link) != Ailment::kSlow || now < seen.last + kSlowHolds ||
@@ -202,7 +202,7 @@ bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const 
   return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
 }
 
-void NetworkDiagnosis::follow_briefing(Instant now, NodeId self, bool all_have_told) {
+void NetworkDiagnosis::update_briefing(Instant now, NodeId self, bool all_have_told) {
   CAIRN_ASSERT(self.value != 0);
   self_ = self;
   if (!briefing_since_) briefing_since_ = now;
@@ -210,7 +210,7 @@ void NetworkDiagnosis::follow_briefing(Instant now, NodeId self, bool all_have_t
   is_newcomer_ = briefed_at_ && now < *briefed_at_ + kNewcomerFor;
 }
 
-void NetworkDiagnosis::follow_older_probations(const std::map<NodeId, LinkView>& views) {
+void NetworkDiagnosis::track_older_probations(const std::map<NodeId, LinkView>& views) {
   for (const auto& [node, view] : views) {
     if (!view.on_probation) {
       older_probations_.erase(node);

@@ -56,7 +56,7 @@ class NetworkDiagnosis {
   // A node that has just started knows nothing of earlier faults, and has link reports from only a few peers. It is
   // *briefed* once every member has reported its links, or has had the time to. Call this after each update(), as soon
   // as the members are known.
-  void follow_briefing(Instant now, NodeId self, bool all_have_told);
+  void update_briefing(Instant now, NodeId self, bool all_have_told);
   bool briefed() const { return briefed_at_.has_value(); }
   // Whether a node that was briefed just now has signs that this other node, or this link between two others, is
   // faulty. The fault may have lasted for long, although this node has not yet had the time to confirm it.
@@ -73,7 +73,7 @@ class NetworkDiagnosis {
   // Debounces the faults of nodes or of links, since nodes notice a change at different times. A fault is confirmed
   // only after it has lasted a while, and slowness stays confirmed for a while after it ends.
   template <class Subject>
-  struct Lasting {
+  struct DebouncedFaults {
     struct Seen {
       Ailment ailment = Ailment::kNone;
       Instant first = 0, last = 0;
@@ -104,18 +104,18 @@ class NetworkDiagnosis {
     Duration probation = 0;   // The length of the probation after each absence.
   };
 
-  void follow_older_probations(const std::map<NodeId, LinkView>& views);
+  void track_older_probations(const std::map<NodeId, LinkView>& views);
   bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
-  void acquit_healthy_ends();
-  std::vector<Link> relieved_links(Instant now, const std::map<NodeId, LinkView>& views) const;
+  void end_probation_of_healthy_ends();
+  std::vector<Link> slow_links_needing_probation(Instant now, const std::map<NodeId, LinkView>& views) const;
   std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views,
                          Duration first_probation);
   void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
   void add_flapping_nodes(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
-  Lasting<NodeId> nodes_;
-  Lasting<Link> links_;
+  DebouncedFaults<NodeId> nodes_;
+  DebouncedFaults<Link> links_;
   std::map<NodeId, Probation> probations_;
   std::map<NodeId, Life> lives_;
   std::set<NodeId> on_probation_, restarting_;

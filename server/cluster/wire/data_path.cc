@@ -19,7 +19,7 @@ constexpr Duration kSideInterval = kSecond;
 constexpr Duration kBlockedSideInterval =
     15 * kSecond;  // Each probe that fails costs the commands in progress a retry.
 constexpr Duration kSideBlockedAfter = 2 * kSecond;
-constexpr size_t kAwaitedProbesMax = 256;
+constexpr size_t kPendingProbesMax = 256;
 
 uint64_t bytes_of(const DataPath::Situation& situation) {
   return situation.traffic.sent + situation.traffic.received + situation.side_bytes;
@@ -27,7 +27,7 @@ uint64_t bytes_of(const DataPath::Situation& situation) {
 }  // namespace
 
 std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
-  judge(situation);
+  detect_stall_and_delay(situation);
   const Instant now = situation.now;
   std::vector<ProbeFrame> probes;
   if (now >= probe_at_) probes.push_back(next_probe(situation));
@@ -47,13 +47,13 @@ std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
 
 void DataPath::pause(const Situation& situation) {
   CAIRN_ASSERT(situation.excused);
-  awaited_.clear();
+  pending_probes_.clear();
   round_trip_ = 0;
   for (SideChannel& side : sides_) side.unanswered_since = 0;
-  judge(situation);
+  detect_stall_and_delay(situation);
 }
 
-void DataPath::judge(const Situation& situation) {
+void DataPath::detect_stall_and_delay(const Situation& situation) {
   const Instant now = situation.now;
   const bool arrives = situation.traffic.received != received_;
   received_ = situation.traffic.received;
@@ -64,8 +64,8 @@ void DataPath::judge(const Situation& situation) {
 
   if (situation.excused) excused_at_ = now;
   late_ = false;
-  if (awaited_.empty()) return;
-  const Awaited& oldest = awaited_.front();
+  if (pending_probes_.empty()) return;
+  const PendingProbe& oldest = pending_probes_.front();
   const uint64_t ahead = std::min(oldest.bytes - answered_bytes_, kSocketBufferBytes);
   const uint64_t moved = std::max(ahead, bytes_of(situation) - oldest.bytes);
   const uint64_t round_trips = (now - oldest.sent_at) / std::max(situation.distance, kBusyRoundTripMin);
@@ -77,14 +77,14 @@ void DataPath::judge(const Situation& situation) {
 ProbeFrame DataPath::next_probe(const Situation& situation) {
   const Instant now = situation.now;
   const bool doubted = wants_padding_ || situation.misses_our_data;
-  const bool watched = doubted || !awaited_.empty() || (late_at_ != 0 && now < late_at_ + kWatchedAfterLateness);
+  const bool watched = doubted || !pending_probes_.empty() || (late_at_ != 0 && now < late_at_ + kWatchedAfterLateness);
   const Duration interval = watched ? kInterval : situation.interval;
   // Padded probes are rate-limited, so that they do not congest a link with little bandwidth.
   const bool padded = (doubted || now >= padded_at_ + situation.padded_interval) &&
-                      (awaited_.empty() || now >= padded_at_ + kDataSilenceMax);
+                      (pending_probes_.empty() || now >= padded_at_ + kDataSilenceMax);
   if (padded) padded_at_ = now;
   probe_at_ = now + interval;
-  if (awaited_.size() < kAwaitedProbesMax) awaited_.push_back({now, bytes_of(situation)});
+  if (pending_probes_.size() < kPendingProbesMax) pending_probes_.push_back({now, bytes_of(situation)});
   return {.sent_at = now, .next_in = interval, .padded = padded};
 }
 
@@ -108,9 +108,9 @@ void DataPath::on_answer(Instant now, const ProbeAnswerFrame& answer) {
     if (answer.sent_at > side.lost_at) side.failed = side.blocked = false;
     return;
   }
-  while (!awaited_.empty() && awaited_.front().sent_at <= answer.sent_at) {
-    answered_bytes_ = awaited_.front().bytes;
-    awaited_.pop_front();
+  while (!pending_probes_.empty() && pending_probes_.front().sent_at <= answer.sent_at) {
+    answered_bytes_ = pending_probes_.front().bytes;
+    pending_probes_.pop_front();
   }
   round_trip_ = now - answer.sent_at;
   answered_up_to_ = std::max(answered_up_to_, answer.sent_at);
@@ -128,13 +128,13 @@ void DataPath::connection_lost(Instant now, Channel channel, const Traffic& traf
   }
   proven_ = false;
   received_at_loss_ = traffic.received;
-  awaited_.clear();
+  pending_probes_.clear();
   wants_padding_ = true;
   probe_at_ = std::min(probe_at_, std::max(now, padded_at_ + kInterval));
 }
 
 Duration DataPath::delay(Instant now) const {
-  return std::max(round_trip_, awaited_.empty() ? 0 : now - awaited_.front().sent_at);
+  return std::max(round_trip_, pending_probes_.empty() ? 0 : now - pending_probes_.front().sent_at);
 }
 
 }  // namespace cairn::server

@@ -54,7 +54,7 @@ class DataPath {
   Instant answered_up_to() const { return answered_up_to_; }
 
  private:
-  struct Awaited {
+  struct PendingProbe {
     Instant sent_at = 0;
     uint64_t bytes = 0;  // The total traffic in both directions when the probe was sent.
   };
@@ -68,7 +68,7 @@ class DataPath {
   };
   static size_t side_index(Channel channel) { return channel == Channel::kBulk ? 0 : 1; }
 
-  void judge(const Situation& situation);
+  void detect_stall_and_delay(const Situation& situation);
   ProbeFrame next_probe(const Situation& situation);
 
   // These members describe the direction from the peer to this node.
@@ -80,9 +80,9 @@ class DataPath {
   bool stalled_ = false;
 
   // These members describe the probes of this node.
-  std::deque<Awaited> awaited_;
+  std::deque<PendingProbe> pending_probes_;
   Instant probe_at_ = 0, padded_at_ = 0, excused_at_ = 0, late_at_ = 0, answered_up_to_ = 0;
-  uint64_t answered_bytes_ = 0;  // Awaited::bytes of the last probe that was answered.
+  uint64_t answered_bytes_ = 0;  // PendingProbe::bytes of the last probe that was answered.
   Duration round_trip_ = 0;
   bool wants_padding_ = true;
   bool late_ = false;

@@ -9,12 +9,12 @@ constexpr size_t kFirstBundleBytes = 2048;
 
 void FrameSender::send(NodeId to, std::string frame, bool large) {
   close_bundles(to);
-  hand_over(to, large ? take(to, Channel::kLarge) : Channel::kData, std::move(frame));
+  pass_to_transport(to, large ? choose_channel(to, Channel::kLarge) : Channel::kData, std::move(frame));
 }
 
 void FrameSender::send_bulk(NodeId to, std::string frame) {
   close_bundles(to);
-  transport_.send(to, take(to, Channel::kBulk), std::move(frame));
+  transport_.send(to, choose_channel(to, Channel::kBulk), std::move(frame));
   transport_.flush();
 }
 
@@ -48,7 +48,7 @@ uint64_t FrameSender::queued(NodeId to) const {
   return queued(to, Channel::kData) + transport_.queued_bytes(to, Channel::kLarge);
 }
 
-void FrameSender::hand_over(NodeId to, Channel channel, std::string frame) {
+void FrameSender::pass_to_transport(NodeId to, Channel channel, std::string frame) {
   frames_.add_owned();
   if (observer_) observer_(to, frame);
   transport_.send(to, channel, std::move(frame));
@@ -64,7 +64,7 @@ void FrameSender::close_bundles(NodeId to) {
     std::string bytes = std::move(open->bytes);
     bundles_.erase(open);
     if (get_fixed<uint16_t>(bytes.data() + 1) == bytes.size() - kHeadBytes) bytes.erase(0, kHeadBytes);
-    hand_over(to, Channel::kData, std::move(bytes));
+    pass_to_transport(to, Channel::kData, std::move(bytes));
   }
 }
 
@@ -74,7 +74,7 @@ uint64_t FrameSender::bundled_bytes(NodeId to) const {
   return bytes;
 }
 
-Channel FrameSender::take(NodeId to, Channel channel) {
+Channel FrameSender::choose_channel(NodeId to, Channel channel) {
   const auto bypass = bypasses_.find({to, channel});
   if (bypass != bypasses_.end()) {
     bypass->second = true;

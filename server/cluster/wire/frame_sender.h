@@ -83,10 +83,10 @@ class FrameSender {
     std::string bytes;
   };
 
-  void hand_over(NodeId to, Channel channel, std::string frame);
+  void pass_to_transport(NodeId to, Channel channel, std::string frame);
   void close_bundles(NodeId to);
   uint64_t bundled_bytes(NodeId to) const;
-  Channel take(NodeId to, Channel channel);
+  Channel choose_channel(NodeId to, Channel channel);
 
   Bypasses bypasses_;
   std::set<NodeId> sent_large_to_;  // Channel::kLarge has taken a frame for these peers since its last failed dial.

@@ -13,7 +13,7 @@ constexpr RangeId kMixesFollow{0};
 
 bool has_clients(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }
 
-bool tells_of_clients(const RangeFactsFrame& frame) {
+bool has_client_section(const RangeFactsFrame& frame) {
   return frame.loop_is_full || std::ranges::any_of(frame.ranges, has_clients);
 }
 
@@ -39,7 +39,7 @@ void get_clients(Decoder& in, RangeFactsFrame& frame) {
 void put_mixes(std::string& out, const RangeFactsFrame& frame) {
   const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
   const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
-  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty() && !tells_of_clients(frame)) return;
+  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty() && !has_client_section(frame)) return;
   put_varint(out, kMixesFollow.value);
   put_varint(out, mixes);
   for (const auto& [range, facts] : frame.ranges | std::views::filter(has_mix)) {
@@ -83,8 +83,8 @@ std::string RangeFactsFrame::encode() const {
     put_bytes(out, facts.middle);
   }
   put_mixes(out, *this);
-  if (!machine.empty() || tells_of_clients(*this)) put_bytes(out, machine);
-  if (tells_of_clients(*this)) put_clients(out, *this);
+  if (!machine.empty() || has_client_section(*this)) put_bytes(out, machine);
+  if (has_client_section(*this)) put_clients(out, *this);
   return out;
 }
 

@@ -38,7 +38,7 @@ class TlsLayer {
   // `worker`, or on this loop if that is null.
   void start_tls(std::unique_ptr<TlsStream> stream, Executor* worker, Shaken done) {
     tls_ = std::move(stream);
-    compute(worker, std::move(done));
+    advance_handshake(worker, std::move(done));
   }
 
   template <class Buffers, class Handler>
@@ -50,7 +50,7 @@ class TlsLayer {
     }
     Done done(std::forward<Handler>(handler));
     if (tls_->state() == TlsStream::State::kOpen && !tls_->holds_input() && space.size() > 0)
-      return read_on(space, std::move(done));
+      return read_more(space, std::move(done));
     boost::asio::post(get_executor(),
                       [this, space, done = std::move(done)]() mutable { deliver(space, std::move(done)); });
   }
@@ -71,24 +71,26 @@ class TlsLayer {
   using Done = std::move_only_function<void(Error, size_t)>;
   static constexpr size_t kBytesAtOnce = 64 * 1024;
 
-  void compute(Executor* worker, Shaken done) {
+  void advance_handshake(Executor* worker, Shaken done) {
     if (worker == nullptr) {
       tls_->shake();
-      return answer(worker, std::move(done));
+      return exchange_handshake_bytes(worker, std::move(done));
     }
     worker->post([this, worker, home = get_executor(), done = std::move(done)]() mutable {
       tls_->shake();
-      boost::asio::post(home, [this, worker, done = std::move(done)]() mutable { answer(worker, std::move(done)); });
+      boost::asio::post(home, [this, worker, done = std::move(done)]() mutable {
+        exchange_handshake_bytes(worker, std::move(done));
+      });
     });
   }
 
-  void answer(Executor* worker, Shaken done) {
+  void exchange_handshake_bytes(Executor* worker, Shaken done) {
     flush([this, worker, done = std::move(done)](Error error) mutable {
       if (tls_->state() == TlsStream::State::kFailed) return done(boost::asio::error::connection_aborted);
       if (error || tls_->state() != TlsStream::State::kShaking) return done(error);
       fill(0, [this, worker, done = std::move(done)](Error error) mutable {
         if (error) return done(error);
-        compute(worker, std::move(done));
+        advance_handshake(worker, std::move(done));
       });
     });
   }
@@ -110,7 +112,7 @@ class TlsLayer {
                           });
   }
 
-  void read_on(boost::asio::mutable_buffer space, Done done) {
+  void read_more(boost::asio::mutable_buffer space, Done done) {
     fill(space.size(), [this, space, done = std::move(done)](Error error) mutable {
       if (error) return done(error, 0);
       deliver(space, std::move(done));
@@ -120,7 +122,7 @@ class TlsLayer {
   void deliver(boost::asio::mutable_buffer space, Done done) {
     const size_t got = tls_->read({static_cast<char*>(space.data()), space.size()});
     if (got > 0 || space.size() == 0) return done({}, got);
-    if (tls_->state() == TlsStream::State::kOpen) return read_on(space, std::move(done));
+    if (tls_->state() == TlsStream::State::kOpen) return read_more(space, std::move(done));
     done(tls_->state() == TlsStream::State::kEnded ? Error(boost::asio::error::eof)
                                                    : Error(boost::asio::error::connection_aborted),
          0);

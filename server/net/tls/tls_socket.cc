@@ -57,7 +57,7 @@ Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool han
   return {bytes, bytes > 0 && next != Next::kNothing ? Next::kMore : next};
 }
 
-Sent send_held(int fd, TlsStream& tls, size_t& done) {
+Sent send_encrypted_records(int fd, TlsStream& tls, size_t& done) {
   done = 0;
   const std::string_view records = tls.output();
   if (records.empty()) return Sent::kAll;
@@ -73,13 +73,13 @@ Sent send_held(int fd, TlsStream& tls, size_t& done) {
 Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& done) {
   done = 0;
   if (tls.output().empty()) encrypt_front(tls, pieces);
-  return tls.state() == TlsStream::State::kFailed ? Sent::kFailed : send_held(fd, tls, done);
+  return tls.state() == TlsStream::State::kFailed ? Sent::kFailed : send_encrypted_records(fd, tls, done);
 }
 
 void say_goodbye(int fd, TlsStream& tls) {
   size_t ignored = 0;
   tls.close();
-  (void)send_held(fd, tls, ignored);
+  (void)send_encrypted_records(fd, tls, ignored);
 }
 
 }  // namespace cairn::server

@@ -35,7 +35,8 @@ Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool han
 // Encrypts the first 64 KiB of `pieces` at most, many of them to a record. `done` is set to the bytes whose records
 // have all left. The caller keeps the others and offers them again, so its own limits count them.
 Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& done);
-Sent send_held(int fd, TlsStream& tls, size_t& done);  // Sends only the records that are encrypted already.
-void say_goodbye(int fd, TlsStream& tls);              // Sends the closing alert of TLS, if the kernel has room for it.
+Sent send_encrypted_records(int fd, TlsStream& tls,
+                            size_t& done);  // Sends only the records that are encrypted already.
+void say_goodbye(int fd, TlsStream& tls);   // Sends the closing alert of TLS, if the kernel has room for it.
 
 }  // namespace cairn::server

@@ -23,7 +23,7 @@ void DataPlane::end_turn() {
   ending_turn_ = true;
   host_.hear_links();
   node_.memory->admit_waiting();
-  routing_.begin_rounds();
+  routing_.withdraw_closed_clients();
   coordination_.begin_rounds();
   for (coordination_.send_round(); driver_.any_touched() || routing_.has_round(); coordination_.send_round()) {
     routing_.send_round();

@@ -27,7 +27,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void options_changed() { range_store_.options_changed(); }
   void directory_changed();
   void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
-  void peer_lost(NodeId peer) { tell_of({peer, PeerLoss::Cause::kUnreachable}); }
+  void peer_lost(NodeId peer) { notify_peer_loss({peer, PeerLoss::Cause::kUnreachable}); }
 
   CommandRouter& router() { return coordination_.router(); }  // The commands of this node's connections go here.
   RangeRouter& range_router() { return routing_.router(); }
@@ -69,7 +69,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void take_frame(const PeerIdentity& from, SharedBytes frame);
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
   void on_relay_lost(NodeId from, NodeId to);
-  void tell_of(const PeerLoss& loss);
+  void notify_peer_loss(const PeerLoss& loss);
 
   // RangeStoreHost
   void replica_added(Replica& replica) override;

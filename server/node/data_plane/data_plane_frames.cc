@@ -129,7 +129,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
 // was to relay. Its connections are still open, so their state is kept.
 void DataPlane::on_relay_lost(NodeId from, NodeId to) {
   if (to != from) return range_router().forwarding().relay_lost(to, from);
-  tell_of({.peer = from, .cause = PeerLoss::Cause::kUnreachable, .bulk = false});
+  notify_peer_loss({.peer = from, .cause = PeerLoss::Cause::kUnreachable, .bulk = false});
 }
 
 void DataPlane::on_unsent(NodeId peer, Channel channel) {
@@ -138,13 +138,13 @@ void DataPlane::on_unsent(NodeId peer, Channel channel) {
   // While large frames take the data connection, only probes are queued for their own.
   const Channel carries_large = sender_.is_bypassed(peer, Channel::kLarge) ? Channel::kData : Channel::kLarge;
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
-  tell_of(
+  notify_peer_loss(
       {peer, PeerLoss::Cause::kUnsent, channel == Channel::kData, channel == carries_large, channel == Channel::kBulk});
   if (!dropped_large || loop_.stopped()) return;
   // Answers and relayed commands may be among the dropped frames, and other nodes would wait for them until a timeout.
   // So both ends act as if the large connection had broken. The peer learns of it over the data connection.
   sender_.send(peer, RelayLostFrame{node_.identity.node}.encode());
-  tell_of({.peer = peer, .cause = PeerLoss::Cause::kDisconnected, .data = false, .bulk = false});
+  notify_peer_loss({.peer = peer, .cause = PeerLoss::Cause::kDisconnected, .data = false, .bulk = false});
 }
 
 void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) {
@@ -154,13 +154,13 @@ void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) 
   const auto is_lost = [&](Channel carried) {
     return carried == channel || (channel == Channel::kData && sender_.is_bypassed(peer, carried));
   };
-  tell_of({peer, PeerLoss::Cause::kDisconnected, is_lost(Channel::kData), is_lost(Channel::kLarge),
-           is_lost(Channel::kBulk)});
+  notify_peer_loss({peer, PeerLoss::Cause::kDisconnected, is_lost(Channel::kData), is_lost(Channel::kLarge),
+                    is_lost(Channel::kBulk)});
 }
 
 // Routing is notified first. Otherwise commands that the other components send in reaction would be treated as lost
 // too.
-void DataPlane::tell_of(const PeerLoss& loss) {
+void DataPlane::notify_peer_loss(const PeerLoss& loss) {
   routing_.peer_lost(loss);
   if (loop_.stopped()) return;
   range_store_.peer_lost(loss);

@@ -187,7 +187,7 @@ void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& ord
 
 void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                          const consensus::Message& message) {
-  if (admission_.keeps_back(range, to, message)) return;
+  if (admission_.withholds_append(range, to, message)) return;
   if (to_replica.value == 0) to_replica = store_.ranges().replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {

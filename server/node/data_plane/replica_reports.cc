@@ -106,7 +106,7 @@ void ReplicaReports::tick() {
 
 // Returns the nodes with a replica of the range, by the directory and by the local replica's configuration, which may
 // be newer.
-std::set<NodeId> ReplicaReports::holders(RangeId range) const {
+std::set<NodeId> ReplicaReports::nodes_with_replica(RangeId range) const {
   std::set<NodeId> nodes;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(range)) {
     for (const auto& [node, replica] : row->members) nodes.insert(node);
@@ -121,7 +121,7 @@ std::set<NodeId> ReplicaReports::holders(RangeId range) const {
 void ReplicaReports::gather(RangeId range, Done done) {
   RangeReport found;
   if (auto report = own(range)) found.replicas.push_back(std::move(*report));
-  ask(holders(range), {.range = range}, {std::move(found), std::move(done)});
+  ask(nodes_with_replica(range), {.range = range}, {std::move(found), std::move(done)});
 }
 
 std::vector<ReportedDenial> ReplicaReports::own_denials() const {

@@ -44,7 +44,7 @@ class ReplicaReports : DataPlanePart {
     size_t awaited = 1;  // Each node that has not answered counts, and so does ask() until it returns.
     void count_answer();
   };
-  std::set<NodeId> holders(RangeId range) const;
+  std::set<NodeId> nodes_with_replica(RangeId range) const;
   std::vector<ReportedDenial> own_denials() const;
   ReplicaReport own_steps(TraceId trace) const;
   void ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);

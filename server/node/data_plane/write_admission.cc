@@ -102,7 +102,7 @@ void WriteAdmission::wrote(Replica& replica, size_t bytes) {
 }
 
 // Enough voters can be reached and have room, so the range may do without this node.
-bool WriteAdmission::others_suffice(const Replica& replica) const {
+bool WriteAdmission::has_quorum_without_self(const Replica& replica) const {
   const auto& voters = replica.core().configuration().voters;
   const auto serves = [&](const consensus::Member& voter) {
     return node_.peer(voter.node).reachable && node_.has_room(voter.node, loop_.now()) &&
@@ -114,7 +114,7 @@ bool WriteAdmission::others_suffice(const Replica& replica) const {
 
 // Only the leader knows which followers keep up. If its quorum needs followers with full disks, it sends entries to
 // those that are least behind.
-bool WriteAdmission::keeps_back(RangeId range, NodeId to, const consensus::Message& message) const {
+bool WriteAdmission::withholds_append(RangeId range, NodeId to, const consensus::Message& message) const {
   if (!node_.full.any_log || range == kSystemRange) return false;
   const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
   const auto* append = std::get_if<consensus::AppendRequest>(&message);
@@ -142,16 +142,16 @@ bool WriteAdmission::takes(const Replica& replica, const consensus::AppendReques
   if (log_has_room && (!node_.full.account || replica.range() == kSystemRange)) return true;
   // Leaders that have heard of the full disk send only what they need.
   const bool is_news = loop_.now() < node_.full.account_since + kFullDiskHeardAfter;
-  if ((!log_has_room || is_news) && others_suffice(replica)) return false;
+  if ((!log_has_room || is_news) && has_quorum_without_self(replica)) return false;
   uint64_t bytes = 0;
   for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
   if (!log_has_room && kRoomForVotes + bytes > log.room_bytes()) return false;
-  return node_.full.deletions == DeletionRoom::kLeft || trickles(bytes);
+  return node_.full.deletions == DeletionRoom::kLeft || admit_at_limited_rate(bytes);
 }
 
 // Rate-limits a follower that has used up its disk space for deletions to one log segment per second. Its flushes and
 // compactions keep up with that, and its leader can still commit.
-bool WriteAdmission::trickles(uint64_t bytes) {
+bool WriteAdmission::admit_at_limited_rate(uint64_t bytes) {
   const Instant now = loop_.now();
   if (trickled_until_ > now + kTrickleBurst) return false;
   const Duration cost = std::max(bytes, kLogBlockBytes) * kSecond / node_.options.log.first_segment_bytes;

@@ -33,12 +33,12 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   // other replicas can commit without it. The leader then sends the entries again.
   bool takes(const Replica& replica, const consensus::AppendRequest& append);
   // Whether a local leader should hold this message back, because the follower has no room for its log entries.
-  bool keeps_back(RangeId range, NodeId to, const consensus::Message& message) const;
+  bool withholds_append(RangeId range, NodeId to, const consensus::Message& message) const;
 
  private:
   double follower_write_delay(const Replica& replica) const;
-  bool others_suffice(const Replica& replica) const;
-  bool trickles(uint64_t bytes);
+  bool has_quorum_without_self(const Replica& replica) const;
+  bool admit_at_limited_rate(uint64_t bytes);
 
   const NodeStorage& storage_;
   const Ranges& ranges_;

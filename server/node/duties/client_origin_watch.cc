@@ -21,7 +21,7 @@ bool ClientOriginWatch::is_on() const { return state_.options.follow_clients && 
 
 // Returns the client location that was last reported for the range or its busiest parent. Without it the planner would
 // spread the leaders after each failover, split and merge, and then move them back.
-ClientPlace ClientOriginWatch::inherited(const sharding::RangeDescriptor& shape) const {
+ClientPlace ClientOriginWatch::inherited_client_place(const sharding::RangeDescriptor& shape) const {
   if (const auto own = facts_.find(shape.id); own != facts_.end()) return own->second.clients;
   const RangeFacts* busiest = nullptr;
   const auto consider = [&](RangeId parent) {
@@ -40,7 +40,7 @@ ClientPlace ClientOriginWatch::inherited(const sharding::RangeDescriptor& shape)
 
 ClientOriginWatch::Watched ClientOriginWatch::begin(Replica& replica, Instant now) const {
   replica.load().origins() = {};
-  ClientPlace place = inherited(replica.shape());
+  ClientPlace place = inherited_client_place(replica.shape());
   return {ClientOrigins(place.node, std::move(place.zone)), now};
 }
 

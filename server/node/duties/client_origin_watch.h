@@ -46,7 +46,7 @@ class ClientOriginWatch : NodePart {
   };
 
   bool is_on() const;
-  ClientPlace inherited(const sharding::RangeDescriptor& shape) const;
+  ClientPlace inherited_client_place(const sharding::RangeDescriptor& shape) const;
   ClientOrigins::Period take_period(Replica& replica) const;
 
   const NodeHealthMonitor& health_;

@@ -81,8 +81,8 @@ void DiskKeeper::end_start() {
   open_ = true;
   count_tables();
   measure();
-  follow_debts(kFreedForStart);
-  tell_storage();
+  adjust_reserve(kFreedForStart);
+  report_space_to_storage();
 }
 
 void DiskKeeper::tick(Instant now) {
@@ -96,9 +96,9 @@ void DiskKeeper::tick(Instant now) {
   // The log has failed to allocate a segment.
   if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();
   probe_quota(now);
-  follow_debts(kReserveGrowthMax);
-  tell_storage();
-  look_for_held_files(now);
+  adjust_reserve(kReserveGrowthMax);
+  report_space_to_storage();
+  measure_held_files(now);
 }
 
 void DiskKeeper::count_tables() {
@@ -133,7 +133,7 @@ void DiskKeeper::measure() {
                    .drawn = drawn_->load()});
 }
 
-void DiskKeeper::follow_debts(uint64_t growth_max) {
+void DiskKeeper::adjust_reserve(uint64_t growth_max) {
   resize_reserve(std::min(account_.reserve_wanted(), reserve_.bytes() + (loop_.now() < regrow_at_ ? 0 : growth_max)));
 }
 
@@ -226,7 +226,7 @@ void DiskKeeper::note_fullness() {
                                                      : DeletionRoom::kSpent;
 }
 
-void DiskKeeper::tell_storage() {
+void DiskKeeper::report_space_to_storage() {
   const bool full = account_.full();
   if (full != std::exchange(told_full_, full)) {
     loop_.note(full ? LogLevel::kError : LogLevel::kInfo,
@@ -240,7 +240,7 @@ void DiskKeeper::tell_storage() {
 
 // Measures held_bytes() by listing the data folders. That matters only with a disk budget, a volume size or a quota,
 // because the file system's free space already reflects those files.
-void DiskKeeper::look_for_held_files(Instant now) {
+void DiskKeeper::measure_held_files(Instant now) {
   const bool has_size = state_.options.volume_bytes != 0 || state_.options.disk_budget_bytes != 0;
   if ((!has_size && !account_.assumes_quota()) || now < walk_at_) return;
   walk_at_ = now + kSecond;

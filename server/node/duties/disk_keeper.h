@@ -41,13 +41,13 @@ class DiskKeeper : NodePart {
 
   void count_tables();
   void measure();
-  void follow_debts(uint64_t growth_max);
+  void adjust_reserve(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
   void note_refused_write();
   void probe_quota(Instant now);
   void note_fullness();
-  void tell_storage();
-  void look_for_held_files(Instant now);
+  void report_space_to_storage();
+  void measure_held_files(Instant now);
   uint64_t known_file_bytes() const;
 
   storage::DiskAccount account_;

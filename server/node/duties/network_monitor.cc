@@ -32,7 +32,7 @@ bool has_peers(const NodeState& state) {
 
 // Whether all peers have reported their links. Being reachable is not enough, because a peer's first frame may lack
 // that report.
-bool all_peers_have_told(const NodeState& state) {
+bool all_peers_reported_links(const NodeState& state) {
   return std::ranges::all_of(state.directory.nodes(), [&](const auto& node) {
     if (!is_peer(node.second, state)) return true;
     const auto report = state.liveness.find(node.first);
@@ -47,9 +47,10 @@ void NetworkMonitor::tick(Instant now) {
   if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
-    state_.network.follow_briefing(now, state_.identity.node, state_.network.briefed() || all_peers_have_told(state_));
-  follow_nodes(now);
-  follow_links();
+    state_.network.update_briefing(now, state_.identity.node,
+                                   state_.network.briefed() || all_peers_reported_links(state_));
+  handle_slow_nodes(now);
+  handle_faulty_links();
 }
 
 std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
@@ -69,7 +70,7 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
   return views;
 }
 
-void NetworkMonitor::follow_nodes(Instant now) {
+void NetworkMonitor::handle_slow_nodes(Instant now) {
   std::erase_if(slow_nodes_, [&](const auto& entry) {
     const Ailment ailment = state_.network.of(entry.first);
     if (ailment == Ailment::kNone)
@@ -85,7 +86,7 @@ void NetworkMonitor::follow_nodes(Instant now) {
   }
 }
 
-void NetworkMonitor::follow_links() {
+void NetworkMonitor::handle_faulty_links() {
   const NodeId self = state_.identity.node;
   const auto before = std::exchange(ill_links_, state_.network.ill_links());
   for (const auto& [link, ailment] : ill_links_) {
@@ -102,7 +103,7 @@ void NetworkMonitor::follow_links() {
 }
 
 // Whether the node leads a range in which most voters are healthy and could do without it.
-bool NetworkMonitor::leads_in_vain(NodeId node) const {
+bool NetworkMonitor::is_replaceable_leader(NodeId node) const {
   const auto is_well = [&](const consensus::Member& voter) {
     return state_.reaches(voter.node) && state_.network.of(voter.node) == Ailment::kNone;
   };
@@ -122,7 +123,7 @@ void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
   // The first time, also ignore a node that leads nothing here, to reroute the commands that wait for it. Do not if it
   // leads only ranges that need it for their majority.
   const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
-  if (leads_in_vain(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
+  if (is_replaceable_leader(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
     links_->shun(node, kShunFor);
 }
 

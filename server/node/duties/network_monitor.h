@@ -20,9 +20,9 @@ class NetworkMonitor : NodePart {
 
  private:
   std::map<NodeId, LinkView> link_views() const;
-  void follow_nodes(Instant now);
-  void follow_links();
-  bool leads_in_vain(NodeId node) const;
+  void handle_slow_nodes(Instant now);
+  void handle_faulty_links();
+  bool is_replaceable_leader(NodeId node) const;
   void depose(Instant now, NodeId node, bool first);
 
   const std::unique_ptr<LinkDriver>& links_;

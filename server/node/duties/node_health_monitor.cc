@@ -26,14 +26,14 @@ constexpr Duration kNewsRepeatedFor = 4 * kSecond;
 // After this many missed reports, an idle peer's last report is no longer extended.
 constexpr uint64_t kMissedTurnsMax = 2;
 
-bool has_whole_copies(const HealthReport::Group& group) {
+bool has_healthy_replicas(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
 }
 
-bool tells_of_no_trouble(const HealthReport& report) {
+bool is_healthy_report(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
          report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
-         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_whole_copies);
+         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_healthy_replicas);
 }
 }  // namespace
 
@@ -42,27 +42,27 @@ void NodeHealthMonitor::tick(Instant now) {
   compactions_.look(now, data_plane_.store().write_pressure().unmerged_runs);
   watch_nodes(now);
   extend_unchanged_reports(now);
-  look_for_room(now);
-  if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
-    nothing_happened(now) ? tell(now) : begin_survey(now);
+  update_disk_full_state(now);
+  if (!survey_ && now >= (needs_early_report() ? own_at_ + kChangeEvery : next_survey_)) {
+    may_skip_survey(now) ? broadcast_report(now) : begin_survey(now);
   }
-  if (survey_) look_on(now);
+  if (survey_) continue_survey(now);
 }
 
 // Whether to report early, because peers need to know quickly who leads and who can accept leadership.
-bool NodeHealthMonitor::changed() const {
+bool NodeHealthMonitor::needs_early_report() const {
   return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
-         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != leaderships();
+         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != topology_changes();
 }
 
 // Returns a counter that changes when a local range changes its leader or members, or a node comes or goes.
-uint64_t NodeHealthMonitor::leaderships() const { return hearings_ + data_plane_.status_changes(); }
+uint64_t NodeHealthMonitor::topology_changes() const { return hearings_ + data_plane_.status_changes(); }
 
 bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
 
 // After a write has failed for lack of space, the disk counts as full for a while, because the retry may fail too.
 // DiskAccount has its own hysteresis and needs no such delay.
-void NodeHealthMonitor::look_for_room(Instant now) {
+void NodeHealthMonitor::update_disk_full_state(Instant now) {
   if (!data_plane_.log().has_room() || !data_plane_.store().has_room()) room_at_ = now + kRoomSettles;
   state_.full.own = state_.full.account || now < room_at_;
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
@@ -95,34 +95,34 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
 
 // Whether the last report can be sent again without a new survey. That saves CPU on a node with thousands of idle
 // replicas.
-bool NodeHealthMonitor::nothing_happened(Instant now) const {
-  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
-         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
-         std::ranges::all_of(own_.led, has_whole_copies);
+bool NodeHealthMonitor::may_skip_survey(Instant now) const {
+  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !needs_early_report() &&
+         log_end() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
+         std::ranges::all_of(own_.led, has_healthy_replicas);
 }
 
-uint64_t NodeHealthMonitor::logged() const { return data_plane_.log().end().value; }
+uint64_t NodeHealthMonitor::log_end() const { return data_plane_.log().end().value; }
 
 void NodeHealthMonitor::begin_survey(Instant now) {
   survey_.emplace();
   surveyed_at_ = now;
-  surveyed_log_ = logged();
+  surveyed_log_ = log_end();
   // Read the counter now: a survey takes several ticks, and misses changes to replicas that it has already visited.
-  own_leaderships_ = leaderships();
+  own_leaderships_ = topology_changes();
 }
 
-void NodeHealthMonitor::look_on(Instant now) {
+void NodeHealthMonitor::continue_survey(Instant now) {
   auto at = data_plane_.replicas().lower_bound(survey_->next);
   for (size_t seen = 0; at != data_plane_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
-    look_at(*at->second, now);
-  if (at == data_plane_.replicas().end()) return send(now);
+    survey_replica(*at->second, now);
+  if (at == data_plane_.replicas().end()) return finish_survey(now);
   survey_->next = at->first;
 }
 
-void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
+void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
-  if (look_at_pause(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
+  if (is_paused_too_long(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
     survey_->unwell[CopyState::kDamaged].push_back(range);
   } else if (!replica.writable()) {
@@ -145,7 +145,7 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
     CopyState state = CopyState::kWhole;
     if (peer != status.peers.end()) {
       state = peer->snapshotting ? CopyState::kSnapshot
-                                 : look_at_copy(replica, voter.node, peer->match, status.last_index, now);
+                                 : survey_follower(replica, voter.node, peer->match, status.last_index, now);
       if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
       if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
     }
@@ -156,7 +156,7 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
 
 // Uses the same test as the router, Replica::leads(), so it detects every reason why an elected leader takes no
 // commands.
-bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
+bool NodeHealthMonitor::is_paused_too_long(const Replica& replica, Instant now) {
   if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
   Pause pause{replica.shape().generation, replica.shape().serial, now};
   const auto known = pauses_.find(replica.range());
@@ -168,8 +168,8 @@ bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
 
 // Some entries are always in flight. So a replica lags only if it still lacks an entry that was the newest some seconds
 // ago.
-CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
-                                          Instant now) {
+CopyState NodeHealthMonitor::survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
+                                             Instant now) {
   if (match >= last) return CopyState::kWhole;
   const std::pair key{replica.range(), node};
   const auto known = marks_.find(key);
@@ -183,7 +183,7 @@ CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, L
   return CopyState::kLagging;
 }
 
-void NodeHealthMonitor::send(Instant now) {
+void NodeHealthMonitor::finish_survey(Instant now) {
   HealthReport report;
   report.has_room = !state_.full.own;
   report.log_full = refuses_entries();
@@ -197,10 +197,10 @@ void NodeHealthMonitor::send(Instant now) {
   pauses_ = std::move(survey_->pauses);
   survey_.reset();
   own_ = std::move(report);
-  tell(now);
+  broadcast_report(now);
 }
 
-void NodeHealthMonitor::tell(Instant now) {
+void NodeHealthMonitor::broadcast_report(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
   if (own_.facts) {
@@ -212,7 +212,7 @@ void NodeHealthMonitor::tell(Instant now) {
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
-  const uint64_t rounds = repeats_itself(now) ? rest_rounds() : 1;
+  const uint64_t rounds = is_idle_and_unchanged(now) ? idle_report_intervals() : 1;
   const NodeId self = state_.identity.node;
   ++round_;
   for (const auto& [id, record] : state_.directory.nodes()) {
@@ -223,17 +223,17 @@ void NodeHealthMonitor::tell(Instant now) {
 
 // The result is capped because ClusterWallClock uses a report for only five seconds. With rarer reports, the busy nodes
 // alone would determine the cluster's time.
-uint64_t NodeHealthMonitor::rest_rounds() const {
+uint64_t NodeHealthMonitor::idle_report_intervals() const {
   const uint32_t rounds = state_.rest_rounds();
   constexpr uint64_t kReportRoundsMax = 4;
   return rounds == 1 ? 1 : std::min<uint64_t>({rounds, kReportRoundsMax, state_.directory.nodes().size() - 1});
 }
 
-Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds() * kReportEvery; }
+Duration NodeHealthMonitor::longest_report_interval() const { return idle_report_intervals() * kReportEvery; }
 
 // True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
-bool NodeHealthMonitor::repeats_itself(Instant now) {
-  if (rest_rounds() == 1) return false;
+bool NodeHealthMonitor::is_idle_and_unchanged(Instant now) {
+  if (idle_report_intervals() == 1) return false;
   // A broken link between two peers counts as a change too, because each needs this node's report about the other.
   uint64_t heard = hearings_ << 32;
   for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
@@ -241,14 +241,14 @@ bool NodeHealthMonitor::repeats_itself(Instant now) {
   gist.first.wall_ms = 0;
   if (own_.facts) gist.first.facts = NodeFacts{.version = {}, .users = own_.facts->users};
   const bool serves = own_.facts && own_.facts->commands_per_s != 0;
-  if (serves || !tells_of_no_trouble(own_) || gist != gist_) news_at_ = now;
+  if (serves || !is_healthy_report(own_) || gist != gist_) news_at_ = now;
   gist_ = std::move(gist);
   return now >= news_at_ + kNewsRepeatedFor;
 }
 
 // A peer reports every change at once. So its last report stays valid while heartbeats of the same process arrive.
 void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
-  const uint64_t rounds = rest_rounds();
+  const uint64_t rounds = idle_report_intervals();
   if (rounds == 1) return;
   for (auto& [id, peer] : peers_) {
     const consensus::PeerLiveness& link = state_.peer(id);
@@ -260,7 +260,7 @@ void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
 // Reports a change at once, because an operator who enables peer TLS in stages starts the next stage as soon as all
 // nodes have finished this one.
 void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
-  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) tell(loop_.now());
+  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) broadcast_report(loop_.now());
 }
 
 void NodeHealthMonitor::greet(NodeId node) {
@@ -292,12 +292,12 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
   }
   if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
-  peer.well = tells_of_no_trouble(*report);
+  peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
   summary_.reset();
 }
 
-const NodeHealthMonitor::Peer* NodeHealthMonitor::fresh(NodeId node) const {
+const NodeHealthMonitor::Peer* NodeHealthMonitor::peer_with_valid_report(NodeId node) const {
   const auto found = peers_.find(node);
   if (found == peers_.end()) return nullptr;
   const Peer& peer = found->second;
@@ -324,7 +324,7 @@ std::optional<TlsFacts> NodeHealthMonitor::tls(NodeId node) const {
 
 uint32_t NodeHealthMonitor::level(NodeId node) const {
   if (node == state_.identity.node) return kBuildLevel;
-  const Peer* peer = fresh(node);
+  const Peer* peer = peer_with_valid_report(node);
   const consensus::PeerLiveness& link = state_.peer(node);
   const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
   return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
@@ -332,7 +332,7 @@ uint32_t NodeHealthMonitor::level(NodeId node) const {
 
 // Returns the median of the samples, since a delayed report gives an outlier.
 std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
-  const Peer* peer = fresh(node);
+  const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
   std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
   std::ranges::sort(clocks);
@@ -358,7 +358,7 @@ bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
-  const Peer* peer = fresh(node);
+  const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr) return true;  // The node may run a build that sends no reports.
   if (!peer->report.has_room || peer->report.draining) return false;
   return std::ranges::none_of(peer->report.unwell,

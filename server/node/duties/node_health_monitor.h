@@ -86,24 +86,27 @@ class NodeHealthMonitor : NodePart {
     Pauses pauses;
   };
 
-  const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
+  const Peer* peer_with_valid_report(
+      NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
   void watch_nodes(Instant now);
-  bool changed() const;
-  uint64_t leaderships() const;
-  bool nothing_happened(Instant now) const;
-  uint64_t logged() const;
+  bool needs_early_report() const;
+  uint64_t topology_changes() const;
+  bool may_skip_survey(Instant now) const;
+  uint64_t log_end() const;
   void begin_survey(Instant now);
-  void look_on(Instant now);
-  void look_at(const Replica& replica, Instant now);
-  bool look_at_pause(const Replica& replica, Instant now);  // True: the replica has taken no commands for too long.
-  CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
-  void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
-  void tell(Instant now);
-  uint64_t rest_rounds() const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
-  bool repeats_itself(Instant now);
+  void continue_survey(Instant now);
+  void survey_replica(const Replica& replica, Instant now);
+  bool is_paused_too_long(const Replica& replica,
+                          Instant now);  // True: the replica has taken no commands for too long.
+  CopyState survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
+  void finish_survey(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
+  void broadcast_report(Instant now);
+  uint64_t idle_report_intervals()
+      const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
+  bool is_idle_and_unchanged(Instant now);
   void extend_unchanged_reports(Instant now);
   bool refuses_entries() const;  // See HealthReport::log_full.
-  void look_for_room(Instant now);
+  void update_disk_full_state(Instant now);
   HealthView view() const;
 
   std::map<NodeId, Peer> peers_;

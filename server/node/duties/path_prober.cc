@@ -24,10 +24,10 @@ void PathProber::tick(Instant now) {
   for (const auto& [node, report] : state_.liveness) {
     Peer& peer = peer_of(node, report.liveness.incarnation);
     probe(now, report, peer);
-    follow_bypasses(now, node, peer);
+    update_bypasses(now, node, peer);
   }
   env_.data->flush();
-  tell_links();
+  publish_findings();
 }
 
 PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
@@ -79,7 +79,7 @@ void PathProber::connection_lost(NodeId peer, Channel channel) {
   if (found == peers_.end()) return;
   found->second.path.connection_lost(loop_.now(), channel, env_.data->traffic(peer, Channel::kData));
   // Update the bypasses now, so that frames which are resent after the loss avoid the blocked channel.
-  follow_bypasses(loop_.now(), peer, found->second);
+  update_bypasses(loop_.now(), peer, found->second);
 }
 
 bool PathProber::is_delayed(NodeId peer) const {
@@ -90,7 +90,7 @@ bool PathProber::is_delayed(NodeId peer) const {
 
 // Redirects a blocked side channel to the data connection, and back. The bypass ends only when the peer has read all
 // redirected frames, or a later frame could overtake them.
-void PathProber::follow_bypasses(Instant now, NodeId node, Peer& peer) {
+void PathProber::update_bypasses(Instant now, NodeId node, Peer& peer) {
   FrameSender::Bypasses& bypasses = data_plane_.sender().bypasses();
   for (const Channel channel : {Channel::kBulk, Channel::kLarge}) {
     if (peer.path.blocked(channel) && bypasses.try_emplace({node, channel}, false).second) {
@@ -104,7 +104,7 @@ void PathProber::follow_bypasses(Instant now, NodeId node, Peer& peer) {
   }
 }
 
-void PathProber::tell_links() {
+void PathProber::publish_findings() {
   LoopFindings findings{
       .told = {.on_probation = state_.network.on_probation(state_.identity.node), .outcomes = state_.outcomes},
       .late = {}};

@@ -34,8 +34,8 @@ class PathProber : NodePart {
 
   Peer& peer_of(NodeId node, Incarnation life);
   void probe(Instant now, const PeerReport& report, Peer& peer);
-  void follow_bypasses(Instant now, NodeId node, Peer& peer);
-  void tell_links();
+  void update_bypasses(Instant now, NodeId node, Peer& peer);
+  void publish_findings();
 
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Peer> peers_;

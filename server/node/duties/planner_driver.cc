@@ -23,13 +23,13 @@ constexpr std::string_view kOutcomeUnknown =
 }  // namespace
 
 void PlannerDriver::tick() {
-  watch_silence();
-  go_on();
+  track_unreachable_nodes();
+  run_next_step();
 }
 
 // Tracks how long each member has been unreachable. Every node does so, so that a new leader of the system range does
 // not start from zero.
-void PlannerDriver::watch_silence() {
+void PlannerDriver::track_unreachable_nodes() {
   const Instant now = loop_.now();
   const bool cut_off = !data_plane_.hears_system_leader();  // To a partitioned node, all others would seem dead.
   for (const auto& [id, record] : state_.directory.nodes()) {
@@ -41,7 +41,7 @@ void PlannerDriver::watch_silence() {
   }
 }
 
-void PlannerDriver::go_on() {
+void PlannerDriver::run_next_step() {
   if (writing_) return;
   if (!data_plane_.leads_system() || !state_.directory_loaded || state_.draining) {
     for (const auto& [request, target] : std::exchange(requests_, {}))
@@ -63,7 +63,7 @@ void PlannerDriver::go_on() {
     const auto [request, target] = requests_.front();
     requests_.pop_front();
     serve(request, target, known);
-    go_on_later();
+    schedule_next_step();
   }
   if (auto* change = std::get_if<consensus::ChangeConfig>(&step)) replica->step(std::move(*change));
   if (const auto* transfer = std::get_if<consensus::Transfer>(&step)) replica->step(*transfer);
@@ -79,15 +79,15 @@ void PlannerDriver::check_rule() {
                        [this, asked](const Result<std::optional<std::string>>& key) {
                          checking_ = false;
                          if (key) checked_.emplace(asked).found = key->has_value();
-                         if (key) go_on_later();
+                         if (key) schedule_next_step();
                        });
 }
 
-void PlannerDriver::go_on_later() {
+void PlannerDriver::schedule_next_step() {
   if (std::exchange(later_, true)) return;
   loop_.run_later([this] {
     later_ = false;
-    go_on();
+    run_next_step();
   });
 }
 
@@ -95,7 +95,7 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
   const auto request = Request::decode(encoded);
   RangeRouter& router = data_plane_.range_router();
   if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
-  go_on_later();
+  schedule_next_step();
   if (request->kind == Request::Kind::kCarriedOut) {
     planner_.carried_out(*request);
     return router.deliver(target, "+OK\r\n");
@@ -190,7 +190,7 @@ void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
   auto answered = [this, done = std::move(done)](std::string_view reply) {
     const bool written = reply == "+OK\r\n";
     writing_ = false;
-    if (written) go_on_later();
+    if (written) schedule_next_step();
     if (done) done(written);
   };
   data_plane_.system_replica()->write(effects, {data_plane_.range_router().callback(std::move(answered))});

@@ -33,10 +33,10 @@ class PlannerDriver : NodePart {
   PlannerFacts facts() const;
 
  private:
-  void watch_silence();
+  void track_unreachable_nodes();
   void check_rule();
-  void go_on();
-  void go_on_later();
+  void run_next_step();
+  void schedule_next_step();
   void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
 
   const NodeHealthMonitor& health_;

@@ -76,7 +76,7 @@ void RangeStatsReporter::tick(Instant now) {
   }
   if (all || !frame.ranges.empty() || !frame.transactions.empty()) {
     data_plane_.send_to_all(frame.encode());
-    take(state_.identity.node, std::move(frame));
+    store_report(state_.identity.node, std::move(frame));
   }
   if (now >= sample_at_) sample_traffic(now);
 }
@@ -198,10 +198,10 @@ bool RangeStatsReporter::healthy(const Replica& replica) const {
 }
 
 void RangeStatsReporter::on_frame(NodeId from, std::string_view frame) {
-  if (auto decoded = RangeFactsFrame::decode(frame)) take(from, std::move(*decoded));
+  if (auto decoded = RangeFactsFrame::decode(frame)) store_report(from, std::move(*decoded));
 }
 
-void RangeStatsReporter::take(NodeId from, RangeFactsFrame frame) {
+void RangeStatsReporter::store_report(NodeId from, RangeFactsFrame frame) {
   count_transactions(from, frame.transactions);
   ++version_;
   locations_[from] = {std::move(frame.zone), std::move(frame.machine), frame.loop_is_full};

@@ -51,7 +51,7 @@ class RangeStatsReporter : NodePart {
   void count_transactions(NodeId origin, const TransactionTallies& tallies);
   void sample_traffic(Instant now);
   bool healthy(const Replica& replica) const;
-  void take(NodeId from, RangeFactsFrame frame);
+  void store_report(NodeId from, RangeFactsFrame frame);
 
   const NodeHealthMonitor& health_;
   std::map<RangeId, Measured> measured_;

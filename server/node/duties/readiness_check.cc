@@ -17,7 +17,7 @@ namespace {
 constexpr Duration kFirstLeadersAwaited = 5 * kSecond;
 
 // A leader may be behind a broken link. Then the commands reach it through another node.
-bool has_way_to_leader(const NodeState& state, const Replica& replica) {
+bool has_route_to_leader(const NodeState& state, const Replica& replica) {
   return state.reaches(replica.core().leader()) ||
          std::ranges::any_of(replica.core().configuration().voters, [&](const consensus::Member& voter) {
            return state.network.of(state.identity.node, voter.node) != Ailment::kNone;
@@ -138,7 +138,7 @@ std::string ReadinessCheck::own_fault() const {
 
 size_t ReadinessCheck::count_leaderless() const {
   return static_cast<size_t>(std::ranges::count_if(data_plane_.replicas(), [this](const auto& entry) {
-    return !has_way_to_leader(state_, *entry.second) && data_plane_.ranges().established(*entry.second);
+    return !has_route_to_leader(state_, *entry.second) && data_plane_.ranges().established(*entry.second);
   }));
 }
 
@@ -154,7 +154,7 @@ std::string ReadinessCheck::lack_of_service() const {
     const bool follows_leader = local != data_plane_.replicas().end() && !consensus::is_convergent(range.keyspace_id) &&
                                 data_plane_.ranges().established(*local->second);
     const bool served =
-        follows_leader ? has_way_to_leader(state_, *local->second) : reaches_quorum(state_, range, nodes.reached);
+        follows_leader ? has_route_to_leader(state_, *local->second) : reaches_quorum(state_, range, nodes.reached);
     if (served && 2 * nodes.reached > nodes.members) return {};
     KeyspaceService& service = keyspaces[range.keyspace_id];
     service.serves_some = service.serves_some || served;

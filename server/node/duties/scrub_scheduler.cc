@@ -60,7 +60,7 @@ bool ScrubScheduler::cancel() {
 
 storage::ScrubStatus ScrubScheduler::status() const { return data_plane_.store().scrub_status(); }
 
-void ScrubScheduler::look_for_files() {
+void ScrubScheduler::check_files_exist() {
   if (loop_.now() < look_at_) return;
   look_at_ = loop_.now() + kLookForFilesEvery;
   data_plane_.store().look_for_missing_tables();
@@ -70,7 +70,7 @@ void ScrubScheduler::look_for_files() {
 // scrub together.
 void ScrubScheduler::tick() {
   using State = storage::ScrubStatus::State;
-  look_for_files();
+  check_files_exist();
   const storage::ScrubStatus status = this->status();
   if (status.state == State::kRunning) return;
   if (of_all_ && status.state == State::kDone) {

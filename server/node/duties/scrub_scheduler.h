@@ -25,7 +25,7 @@ class ScrubScheduler : NodePart {
 
  private:
   void save();
-  void look_for_files();
+  void check_files_exist();
 
   Instant look_at_ = 0;
   uint64_t base_ms_ = 0;  // wall time at which the present interval began

@@ -28,17 +28,17 @@ Result<void> BootstrapCheck::load() const {
 }
 
 Result<void> BootstrapCheck::begin() {
-  if (state_.options.join.empty()) return found();
-  loop_.run_later([this] { ask(); });
+  if (state_.options.join.empty()) return create_cluster();
+  loop_.run_later([this] { poll_join_addresses(); });
   return {};
 }
 
-Result<void> BootstrapCheck::found() {
+Result<void> BootstrapCheck::create_cluster() {
   new_until_ = loop_.now() + kClusterIsNew;
   return joining_.bootstrap();
 }
 
-void BootstrapCheck::ask() {
+void BootstrapCheck::poll_join_addresses() {
   const std::set<std::string> addresses(state_.options.join.begin(), state_.options.join.end());
   const auto round = std::make_shared<Round>();
   const auto all = std::make_shared<WaitGroup>([this, round](bool /*ok*/) { decide(*round); });
@@ -59,7 +59,7 @@ void BootstrapCheck::decide(const Round& round) {
     return joining_.ask(0);
   }
   if (round.silent.empty() && loop_.now() >= yields_until_) {
-    if (const auto founded = found(); !founded) env_.fatal(founded.error());
+    if (const auto founded = create_cluster(); !founded) env_.fatal(founded.error());
     return;
   }
   if (!round.silent.empty() && rounds_++ % kRoundsALine == 0) {
@@ -68,7 +68,7 @@ void BootstrapCheck::decide(const Round& round) {
                            "have none",
                            round.silent));
   }
-  loop_.run_after(kFoundingPause, [this] { ask(); });
+  loop_.run_after(kFoundingPause, [this] { poll_join_addresses(); });
 }
 
 // A caller without a cluster id is also about to create a cluster. Of two such nodes, the one with the lower uuid does

@@ -33,8 +33,8 @@ class BootstrapCheck : NodePart {
     std::string member;  // An address at which a member of a cluster has answered.
     std::string silent;  // An address at which nobody has answered.
   };
-  Result<void> found();
-  void ask();
+  Result<void> create_cluster();
+  void poll_join_addresses();
   void decide(const Round& round);
   std::string claim_path() const;
 

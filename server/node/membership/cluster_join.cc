@@ -54,7 +54,7 @@ std::string removed_text(NodeId node) {
 
 Result<void> ClusterJoin::load() {
   const Identity& identity = state_.identity;
-  if (identity.outlived.value != 0) return outlived_error(state_.options.data_dir, identity);
+  if (identity.outlived.value != 0) return outdated_directory_error(state_.options.data_dir, identity);
   CAIRN_TRY(peers_, load_peers(*env_.fs, state_.options.data_dir));
   state_.directory.set_own_cluster(identity.cluster);
   life_ = std::max<uint64_t>(1, env_.random->next());
@@ -70,7 +70,7 @@ Result<void> ClusterJoin::bootstrap() {
   }
   mark_cluster_id(state_.identity.cluster);
   loop_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(state_.identity.cluster)));
-  return take_part(Arrival::kNewMember);
+  return start_as_member(Arrival::kNewMember);
 }
 
 void ClusterJoin::ask(size_t attempt) {
@@ -86,11 +86,11 @@ void ClusterJoin::ask(size_t attempt) {
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
-    answered(std::move(reply), attempt);
+    on_join_reply(std::move(reply), attempt);
   }));
 }
 
-void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
+void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   const auto again = [&](std::string_view why) {
     if (attempt % 20 == 0) loop_.note(LogLevel::kInfo, fmt::format("joining: {}; trying again", why));
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
@@ -101,7 +101,7 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
       const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
       if (!had_name) names_tls_port_ = false;
     }
-    tell_of_wrong_address(reply.error());
+    warn_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
   const auto answer = JoinReplyFrame::decode(*reply);
@@ -130,7 +130,7 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
     if (id != answer->node) hint(id).address = address;
   }
   save_hints();
-  if (const auto adopted = take_part(Arrival::kNewMember); !adopted) {
+  if (const auto adopted = start_as_member(Arrival::kNewMember); !adopted) {
     env_.fatal(adopted.error());
     return;
   }
@@ -139,14 +139,14 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
 }
 
 // Logs each complaint about this node's address only once, because the request is retried many times a second.
-void ClusterJoin::tell_of_wrong_address(const Error& answer) {
+void ClusterJoin::warn_of_wrong_address(const Error& answer) {
   const JoinRefusal refusal = parse_join_refusal(answer.message);
   if (refusal != JoinRefusal::kWrongAddress && refusal != JoinRefusal::kStillAtOldAddress) return;
   if (std::exchange(wrong_address_, answer.message) != answer.message) loop_.note(LogLevel::kWarn, answer.message);
 }
 
 // Starts acting as a member. From here on, peers see this incarnation of the node.
-Result<void> ClusterJoin::take_part(Arrival arrival) {
+Result<void> ClusterJoin::start_as_member(Arrival arrival) {
   CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
   const std::string& address = state_.options.addresses.peer;
@@ -163,18 +163,18 @@ Result<void> ClusterJoin::take_part(Arrival arrival) {
 
 void ClusterJoin::announce() {
   if (!taking_part_) return;
-  note_lives();
-  tell_life();
+  record_heartbeat_incarnations();
+  announce_incarnation();
   check_addresses();
-  claim_copy();
+  record_restored_cluster();
   announce_addresses();
   record_level();
-  settle_copy();
+  finalize_restored_name();
 }
 
 // Makes the name of a restored cluster final. From now on, `cairnd restore` with another name creates a further cluster
 // instead of correcting the name.
-void ClusterJoin::settle_copy() {
+void ClusterJoin::finalize_restored_name() {
   if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign()) {
     return;
@@ -278,7 +278,7 @@ void ClusterJoin::announce_addresses() {
     loop_.note(LogLevel::kInfo, fmt::format("announcing new addresses to {}", to));
   }
   const auto answered = [this, to](const Result<std::string>& reply) {
-    if (!reply) return tell_of_wrong_address(reply.error());
+    if (!reply) return warn_of_wrong_address(reply.error());
     const auto answer = JoinReplyFrame::decode(*reply);
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
@@ -296,7 +296,7 @@ void ClusterJoin::announce_addresses() {
     }
     if (answer->status == JoinReplyFrame::Status::kAskOther) announce_to_ = answer->detail;
     if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
-    learn(*answer);
+    learn_peer_addresses(*answer);
   };
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
@@ -309,7 +309,7 @@ bool ClusterJoin::hears_the_cluster() const {
          (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
 }
 
-void ClusterJoin::claim_copy() {
+void ClusterJoin::record_restored_cluster() {
   if (!state_.directory.foreign() || !state_.directory_loaded || planner_.writing() || state_.draining ||
       !data_plane_.leads_system()) {
     return;
@@ -332,7 +332,7 @@ void ClusterJoin::claim_copy() {
 }
 
 void ClusterJoin::serve(std::string_view request, Transport::CallDone done) {
-  if (const auto life = LifeFrame::decode(request)) return serve_life(*life, std::move(done));
+  if (const auto life = LifeFrame::decode(request)) return serve_incarnation_query(*life, std::move(done));
   if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
   done(Error{ErrorCode::kInvalidArgument, std::string(kNotServed)});
 }
@@ -346,17 +346,17 @@ void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
     return done(refusal_frame(state_.identity.cluster, removed_text(id)));
   }
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  if (known != nullptr) look_for(known->id, frame.addresses.peer, NamedBy::kItself);
+  if (known != nullptr) probe_new_address(known->id, frame.addresses.peer, NamedBy::kItself);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
   if (known == nullptr || old.empty() || known->id == state_.identity.node || old == frame.addresses.peer) {
     return answer_join(frame, std::move(done));
   }
-  serve_move(frame, *known, std::move(done));
+  serve_address_change(frame, *known, std::move(done));
 }
 
 // Handles a member's change of address. It is refused if another node answers at the new address, or if a different
 // process of the same member still answers at the old one.
-void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
+void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   const std::string old = known.addresses.peer;
   who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
@@ -380,7 +380,7 @@ void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Tr
 }
 
 // A new node counts, and replaces a member, only if it answers at the address that it names.
-void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
+void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
@@ -405,7 +405,7 @@ Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const Lif
                        fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
 }
 
-std::string ClusterJoin::ask_other() const {
+std::string ClusterJoin::redirect_reply() const {
   JoinReplyFrame reply;
   reply.status = JoinReplyFrame::Status::kAskOther;
   reply.cluster = state_.identity.cluster;
@@ -431,18 +431,18 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
   }
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign())
-    return done(ask_other());
+    return done(redirect_reply());
   if (known == nullptr && frame.level < state_.directory.level())
     return done(refusal_frame({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
     return done(refusal_frame({}, std::string(kNameClusterPort)));
   NodeRecord record = record_after(frame, state_.directory);
-  if (known != nullptr && known->encode() == record.encode()) return done(acceptance(known->id));
+  if (known != nullptr && known->encode() == record.encode()) return done(acceptance_reply(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
-  if (known == nullptr && !called_back) return call_back(frame, std::move(done));
+  if (known == nullptr && !called_back) return verify_joiner_address(frame, std::move(done));
   // Joins are recorded one at a time, so that a retry cannot add the node twice.
-  if (planner_.writing()) return done(ask_other());
+  if (planner_.writing()) return done(redirect_reply());
   admit(std::move(record), std::move(done));
 }
 
@@ -457,7 +457,7 @@ void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
     const bool is_replaced =
         replaces && other.addresses.peer == record.addresses.peer && other.membership != Membership::kLost;
     if (is_replaced) {
-      if (state_.hears(id)) return done(ask_other());
+      if (state_.hears(id)) return done(redirect_reply());
       other.membership = Membership::kLost;
       other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
           directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
@@ -476,11 +476,11 @@ void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
                  [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
                    if (!written)
                      return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
-                   (*shared)(acceptance(id));
+                   (*shared)(acceptance_reply(id));
                  });
 }
 
-std::string ClusterJoin::acceptance(NodeId node) const {
+std::string ClusterJoin::acceptance_reply(NodeId node) const {
   JoinReplyFrame accepted;
   accepted.status = JoinReplyFrame::Status::kAccepted;
   accepted.cluster = state_.identity.cluster;

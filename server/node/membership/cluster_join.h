@@ -69,51 +69,51 @@ class ClusterJoin : NodePart {
   };
 
   // cluster_join.cc
-  void answered(Result<std::string> reply, size_t attempt);
-  void tell_of_wrong_address(const Error& answer);
+  void on_join_reply(Result<std::string> reply, size_t attempt);
+  void warn_of_wrong_address(const Error& answer);
   enum class Arrival : uint8_t { kNewMember, kRestart };
-  Result<void> take_part(Arrival arrival);
+  Result<void> start_as_member(Arrival arrival);
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
   bool announces_name() const;          // Whether the present cluster level can record its name and internal addresses.
   void announce_addresses();
   bool hears_the_cluster() const;
   void admit(NodeRecord record, Transport::CallDone done);
-  std::string acceptance(NodeId node) const;
+  std::string acceptance_reply(NodeId node) const;
   void record_level();
-  void settle_copy();
+  void finalize_restored_name();
   void note_unanswered(const std::string& address);
   // In a cluster that was restored from copied data directories, the leader of the system range calls this to record
   // the new cluster id and addresses.
-  void claim_copy();
+  void record_restored_cluster();
   void serve_join(const JoinFrame& frame, Transport::CallDone done);
-  void serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
+  void serve_address_change(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
   void answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back = false);
-  void call_back(const JoinFrame& frame, Transport::CallDone done);
+  void verify_joiner_address(const JoinFrame& frame, Transport::CallDone done);
   // The answer to a joining node if another node, `there`, has answered at the address that it names.
   Result<std::string> address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const;
-  std::string ask_other() const;
+  std::string redirect_reply() const;
 
   // cluster_join_addresses.cc
-  void learn(const JoinReplyFrame& answer);
+  void learn_peer_addresses(const JoinReplyFrame& answer);
   void check_addresses();  // Checks each recorded peer address that differs from the one in use.
-  void look_for(NodeId node, const std::string& address, NamedBy named_by);
-  void follow(NodeId node, const std::string& address);  // From now on the node is called at this address.
-  bool recorded(NodeId node) const;                      // Whether the system range has a peer address for the node.
+  void probe_new_address(NodeId node, const std::string& address, NamedBy named_by);
+  void switch_address(NodeId node, const std::string& address);  // From now on the node is called at this address.
+  bool recorded(NodeId node) const;  // Whether the system range has a peer address for the node.
   void found_peers();
   void save_hints();
   PeerHint& hint(NodeId node);
 
   // cluster_join_lives.cc
-  LifeFrame own_life(bool takes_part) const;
+  LifeFrame own_incarnation_frame(bool takes_part) const;
   // Whether the reply is from another process that claims to be this node.
   bool is_this_node(const LifeReplyFrame& reply) const;
-  void inquire(const std::set<std::string>& addresses);
-  void decide(const ReturnCheck& check);
+  void ask_peers_before_rejoin(const std::set<std::string>& addresses);
+  void decide_rejoin(const ReturnCheck& check);
   void refuse_start(const Error& why, Incarnation outlived);
-  void serve_life(const LifeFrame& frame, Transport::CallDone done);
-  bool note_life(const LifeFrame& frame);
-  void tell_life();
-  void note_lives();
+  void serve_incarnation_query(const LifeFrame& frame, Transport::CallDone done);
+  bool record_incarnation(const LifeFrame& frame);
+  void announce_incarnation();
+  void record_heartbeat_incarnations();
 
   BootstrapCheck& bootstrap_check_;
   PlannerDriver& planner_;
@@ -122,7 +122,7 @@ class ClusterJoin : NodePart {
   uint64_t life_ = 0;            // A random number that tells this process from every other one.
   std::vector<PeerHint> peers_;  // The contents of the file PEERS, sorted by node. Peers are called at these addresses.
   bool move_unsaved_ = false;    // The file PEERS still has the former address of a peer.
-  // The peers that look_for() is checking, each with the address that it tries.
+  // The peers that probe_new_address() is checking, each with the address that it tries.
   std::set<std::pair<NodeId, std::string>> looking_;
   Instant check_addresses_at_ = 0;
   std::map<NodeId, Announced> announced_;

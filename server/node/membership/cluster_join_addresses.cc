@@ -18,11 +18,11 @@ constexpr Duration kSlowLinkPatience = 10 * kSecond;
 
 // Takes peer addresses from a member's answer. That is how the nodes of a restored cluster find each other, since they
 // have no saved addresses and their records have those of the original cluster.
-void ClusterJoin::learn(const JoinReplyFrame& answer) {
+void ClusterJoin::learn_peer_addresses(const JoinReplyFrame& answer) {
   if (answer.cluster != state_.identity.cluster) return;
   bool news = false;
   for (const auto& [id, address] : answer.peers) {
-    look_for(id, address, NamedBy::kOthers);
+    probe_new_address(id, address, NamedBy::kOthers);
     if (id == state_.identity.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
     hint(id).address = address;
     news = true;
@@ -33,13 +33,14 @@ void ClusterJoin::learn(const JoinReplyFrame& answer) {
 void ClusterJoin::check_addresses() {
   if (loop_.now() < check_addresses_at_) return;
   check_addresses_at_ = loop_.now() + kCheckAddressesPause;
-  for (const auto& [id, record] : state_.directory.nodes()) look_for(id, record.addresses.peer, NamedBy::kOthers);
+  for (const auto& [id, record] : state_.directory.nodes())
+    probe_new_address(id, record.addresses.peer, NamedBy::kOthers);
   if (move_unsaved_) save_hints();
 }
 
 // Probes `address`, and switches to it if the node has moved there. An inconclusive probe changes nothing, because the
 // address will be reported again.
-void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy named_by) {
+void ClusterJoin::probe_new_address(NodeId node, const std::string& address, NamedBy named_by) {
   const auto known = std::ranges::find(peers_, node, &PeerHint::node);
   if (node == state_.identity.node || address.empty() || known == peers_.end() || known->address.empty() ||
       known->address == address || !looking_.emplace(node, address).second) {
@@ -56,7 +57,7 @@ void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy name
       const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
       // If one process answers at both addresses, only that process may choose between them. A second process runs on a
       // copied data directory, and is ignored.
-      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) follow(before.node, address);
+      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) switch_address(before.node, address);
     };
     // The way to the old address may be as slow as that to the new one.
     who_is_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
@@ -64,7 +65,7 @@ void ClusterJoin::look_for(NodeId node, const std::string& address, NamedBy name
   who_is_at(address, at_new, kSlowLinkPatience);
 }
 
-void ClusterJoin::follow(NodeId node, const std::string& address) {
+void ClusterJoin::switch_address(NodeId node, const std::string& address) {
   loop_.note(LogLevel::kInfo, fmt::format("node {} has moved from {} to {}", node.value, hint(node).address, address));
   if (recorded(node)) {
     const NodeAddresses& old = state_.directory.nodes().at(node).addresses;

@@ -23,7 +23,7 @@ struct ClusterJoin::ReturnCheck {
   Incarnation newer;  // An incarnation of this node that peers have seen and its data directory has not, or 0.
 };
 
-LifeFrame ClusterJoin::own_life(bool takes_part) const {
+LifeFrame ClusterJoin::own_incarnation_frame(bool takes_part) const {
   const Identity& self = state_.identity;
   return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, state_.options.addresses.peer};
 }
@@ -34,14 +34,15 @@ bool ClusterJoin::is_this_node(const LifeReplyFrame& reply) const {
 }
 
 Result<void> ClusterJoin::come_back() {
-  if (peers_.empty() && state_.identity.address == state_.options.addresses.peer) return take_part(Arrival::kRestart);
+  if (peers_.empty() && state_.identity.address == state_.options.addresses.peer)
+    return start_as_member(Arrival::kRestart);
   loop_.run_later([this] {
     const auto begin = [this](const std::string& recorded) {
       std::set<std::string> addresses{recorded};
       for (const PeerHint& peer : peers_) addresses.insert(peer.address);
       addresses.erase(state_.options.addresses.peer);
       addresses.erase("");
-      inquire(addresses);
+      ask_peers_before_rejoin(addresses);
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
     // Older builds did not store the node's last address in IDENTITY, so read it from the system range. In a restored
@@ -66,9 +67,9 @@ Result<void> ClusterJoin::come_back() {
   return {};
 }
 
-void ClusterJoin::inquire(const std::set<std::string>& addresses) {
+void ClusterJoin::ask_peers_before_rejoin(const std::set<std::string>& addresses) {
   const auto check = std::make_shared<ReturnCheck>();
-  const auto all = std::make_shared<WaitGroup>([this, check](bool /*ok*/) { decide(*check); });
+  const auto all = std::make_shared<WaitGroup>([this, check](bool /*ok*/) { decide_rejoin(*check); });
   for (const std::string& address : addresses) {
     all->begin();
     who_is_at(address, [this, address, all, check](const std::optional<LifeReplyFrame>& reply) {
@@ -80,15 +81,15 @@ void ClusterJoin::inquire(const std::set<std::string>& addresses) {
   all->end(true);
 }
 
-void ClusterJoin::decide(const ReturnCheck& check) {
+void ClusterJoin::decide_rejoin(const ReturnCheck& check) {
   const std::string& dir = state_.options.data_dir;
   if (!check.twin.empty()) {
     return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,
                                                         check.twin, kCopyAdvice)},
                         {});
   }
-  if (check.newer.value != 0) return refuse_start(outlived_error(dir, state_.identity), check.newer);
-  if (const auto adopted = take_part(Arrival::kRestart); !adopted) return env_.fatal(adopted.error());
+  if (check.newer.value != 0) return refuse_start(outdated_directory_error(dir, state_.identity), check.newer);
+  if (const auto adopted = start_as_member(Arrival::kRestart); !adopted) return env_.fatal(adopted.error());
 }
 
 // A refused start gives its incarnation number back. Otherwise an outdated copy would overtake the real node by being
@@ -102,7 +103,7 @@ void ClusterJoin::refuse_start(const Error& why, Incarnation outlived) {
   env_.fatal(why);
 }
 
-void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
+void ClusterJoin::serve_incarnation_query(const LifeFrame& frame, Transport::CallDone done) {
   const Identity& self = state_.identity;
   bootstrap_check_.asked_by(frame);
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
@@ -115,12 +116,12 @@ void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
       known.incarnation = heard;
       known.life = 0;
     }
-    reply.newer = newer_life(known, frame);
+    reply.newer = newer_incarnation(known, frame);
     if (reply.newer.value != 0) {
       loop_.note(LogLevel::kError, fmt::format("node {} was started from an older copy of its directory: incarnation "
                                                "{} after incarnation {}. It is refused",
                                                frame.node.value, frame.incarnation.value, reply.newer.value));
-    } else if (frame.takes_part && !note_life(frame)) {
+    } else if (frame.takes_part && !record_incarnation(frame)) {
       reply.node = {};  // Without a node id in the reply, the peer repeats its announcement.
     }
   }
@@ -128,20 +129,20 @@ void ClusterJoin::serve_life(const LifeFrame& frame, Transport::CallDone done) {
 }
 
 // Records a peer's incarnation. Returns false if the file PEERS does not have its current address yet.
-bool ClusterJoin::note_life(const LifeFrame& frame) {
+bool ClusterJoin::record_incarnation(const LifeFrame& frame) {
   if (PeerHint& known = hint(frame.node); frame.life != known.life) {
     known.incarnation = frame.incarnation;
     known.life = frame.life;
     if (known.address.empty() && !recorded(frame.node)) known.address = frame.address;
     found_peers();
   }
-  look_for(frame.node, frame.address, NamedBy::kItself);
+  probe_new_address(frame.node, frame.address, NamedBy::kItself);
   const std::string& address = hint(frame.node).address;
   return address.empty() || (address == frame.address && !move_unsaved_);
 }
 
 // Announces this incarnation and its address to each peer, until that peer confirms them.
-void ClusterJoin::tell_life() {
+void ClusterJoin::announce_incarnation() {
   if (loop_.now() < tell_at_) return;
   tell_at_ = loop_.now() + kTellPause;
   for (const PeerHint& peer : peers_) {
@@ -150,14 +151,15 @@ void ClusterJoin::tell_life() {
       const auto reply = answer ? LifeReplyFrame::decode(*answer) : std::nullopt;
       if (!reply || reply->node != id || reply->cluster != state_.identity.cluster) return;
       told_.insert(id);
-      if (reply->newer.value != 0) refuse_start(outlived_error(state_.options.data_dir, state_.identity), reply->newer);
+      if (reply->newer.value != 0)
+        refuse_start(outdated_directory_error(state_.options.data_dir, state_.identity), reply->newer);
     };
-    env_.data->call(peer.address, own_life(true).encode(), loop_.unless_stopped(answered));
+    env_.data->call(peer.address, own_incarnation_frame(true).encode(), loop_.unless_stopped(answered));
   }
 }
 
 // Records the incarnations seen in heartbeats, for older builds that do not announce theirs.
-void ClusterJoin::note_lives() {
+void ClusterJoin::record_heartbeat_incarnations() {
   if (loop_.now() < tell_at_) return;
   bool changed = false;
   for (const auto& [id, report] : state_.liveness) {
@@ -177,9 +179,10 @@ void ClusterJoin::who_is_at(const std::string& address, std::function<void(std::
     if (std::exchange(*open, false)) done(reply);
   };
   loop_.run_after(patience, [answer] { answer(std::nullopt); });
-  env_.data->call(address, own_life(false).encode(), loop_.unless_stopped([answer](const Result<std::string>& reply) {
-    answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);
-  }));
+  env_.data->call(address, own_incarnation_frame(false).encode(),
+                  loop_.unless_stopped([answer](const Result<std::string>& reply) {
+                    answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);
+                  }));
 }
 
 }  // namespace cairn::server

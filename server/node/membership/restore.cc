@@ -62,7 +62,7 @@ std::string mistyped_name_advice(const Identity& identity) {
       identity.copy);
 }
 
-Error outlived_error(const std::string& data_dir, const Identity& identity) {
+Error outdated_directory_error(const std::string& data_dir, const Identity& identity) {
   return {ErrorCode::kInvalidArgument,
           fmt::format("{} is an older copy of the directory of node {}: the other nodes have seen a newer one, or have "
                       "given it up. What the node has promised since is not in it, so it is refused permanently. The "

@@ -15,7 +15,7 @@ inline constexpr std::string_view kCopyAdvice =
     "restore --data-dir DIR --name NAME` on each";
 
 // The error for a data directory that is older than what the peers have seen of its node.
-Error outlived_error(const std::string& data_dir, const Identity& identity);
+Error outdated_directory_error(const std::string& data_dir, const Identity& identity);
 
 // The cluster id for the copy `name` of a cluster. Every node computes the same id without asking the others.
 std::string copy_cluster_id(std::string_view cluster, std::string_view name);

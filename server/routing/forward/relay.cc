@@ -80,13 +80,13 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 NodeId Relay::hop_to(NodeId to) const {
   if (node_.peer(to).reachable) {
     if (node_.network.ill_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
-    const NodeId detour = go_between(to, false);
+    const NodeId detour = choose_relay_node(to, false);
     return detour.value != 0 ? detour : to;
   }
   const auto since = unreached_since_.find(to);
   if (since == unreached_since_.end() || loop_.now() < since->second + kCutOffAfter) return {};
-  const NodeId quick = go_between(to, false);
-  return quick.value != 0 ? quick : go_between(to, true);
+  const NodeId quick = choose_relay_node(to, false);
+  return quick.value != 0 ? quick : choose_relay_node(to, true);
 }
 
 NodeId Relay::hop_for_notices(NodeId to) const {
@@ -95,7 +95,7 @@ NodeId Relay::hop_for_notices(NodeId to) const {
   return report != node_.liveness.end() && report->second.contact == PeerReport::Contact::kShunned ? to : NodeId{};
 }
 
-NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
+NodeId Relay::choose_relay_node(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
     if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
     if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
@@ -169,7 +169,7 @@ bool Relay::understands(NodeId node, uint64_t feature) const {
 }
 
 // A restarted peer may run another version.
-void Relay::command_came(const PeerIdentity& from) {
+void Relay::forget_features_if_restarted(const PeerIdentity& from) {
   const auto known = features_.find(from.node);
   if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
 }

@@ -66,7 +66,7 @@ class Relay : DataPlanePart {
   bool understands(NodeId node, uint64_t feature) const;
   // Call it for each command that a peer forwards. If the peer has restarted since it announced which kinds of frames
   // it understands, that announcement is dropped, because the peer may run another version now.
-  void command_came(const PeerIdentity& from);
+  void forget_features_if_restarted(const PeerIdentity& from);
   bool takes_pieces(NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
@@ -82,7 +82,7 @@ class Relay : DataPlanePart {
   bool may_bundle(const ForwardWay& way, size_t bytes) const;
   std::string& command_bundle(const ForwardWay& way);
   void announce_features(const ForwardWay& way);
-  NodeId go_between(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
+  NodeId choose_relay_node(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
   void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
   // The optional kinds of frames that each peer understands, with its boot counter at the time when it said so.

@@ -163,7 +163,9 @@ void Cluster::form() {
     });
     await("the feed", [](server::Node& node) {
       const KeyspaceId id = *node.directory().keyspace_named(kKeyspaceName);
-      return !node.directory().feed(id).empty() && server::fences_stand(node.directory(), id) ? "" : "a range lacks it";
+      return !node.directory().feed(id).empty() && server::ranges_enforce_rules(node.directory(), id)
+                 ? ""
+                 : "a range lacks it";
     });
   }
   run_for(kSecond + 10 * network_.distance);
