@@ -6,7 +6,6 @@
 #include "server/net/peer_transport.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
-#include "server/tls/tls_stream.h"
 
 namespace cairn::server {
 namespace {
@@ -18,19 +17,19 @@ std::string text_of_refusal(NodeId peer, std::string_view refusal) {
 }  // namespace
 
 void CertificateWatch::look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport) {
-  look_at_own(config);
+  check_own_certificates(config);
   if (seen_[TlsUse::kPeer] == nullptr) return peers_.clear();
   try_next_peer(node, transport);
 }
 
-void CertificateWatch::look_at_own(const config::NodeConfig& config) {
+void CertificateWatch::check_own_certificates(const config::NodeConfig& config) {
   bool changed = false;
   for (const TlsUse use : kTlsUses) {
     const auto context = tls_.context(use);
     changed = std::exchange(seen_[use], context) != context || changed;
   }
   if (!changed) return;
-  for_clients_ = doubts_of_clients(config, tls_);
+  for_clients_ = client_certificate_warnings(config, tls_);
   for (auto& [id, peer] : peers_) peer.due = 0;
 }
 
@@ -52,25 +51,28 @@ void CertificateWatch::try_next_peer(const NodeAdmin& node, PeerTransport& trans
   if (next == nullptr) return;
   peers_[next->id].due = now + kTrialEvery;
   transport.try_tls(next->addresses.peer,
-                    [this, id = next->id](const Result<std::string>& refusal) { note_trial(id, refusal); });
+                    [this, id = next->id](const Result<TlsTrial>& trial) { note_trial(id, trial); });
 }
 
 // A peer that does not answer gives no verdict, so the last one stands.
-void CertificateWatch::note_trial(NodeId id, const Result<std::string>& refusal) {
+void CertificateWatch::note_trial(NodeId id, const Result<TlsTrial>& trial) {
   const auto found = peers_.find(id);
   if (found == peers_.end()) return;
   Peer& peer = found->second;
-  if (!refusal || !refusal->empty()) peer.due = std::min(peer.due, clock_.now() + kFailedTrialEvery);
-  if (!refusal || std::exchange(peer.refusal, *refusal) == *refusal || refusal->empty()) return;
-  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, *refusal));
+  if (!trial || !trial->refusal.empty()) peer.due = std::min(peer.due, clock_.now() + kFailedTrialEvery);
+  if (!trial) return;
+  peer.expired = trial->peer_expired;
+  if (std::exchange(peer.refusal, trial->refusal) == trial->refusal || trial->refusal.empty()) return;
+  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, trial->refusal));
 }
 
 TlsFindings CertificateWatch::findings() const {
   TlsFindings found{.of_clients = for_clients_};
-  if (tls_.has_expired(TlsUse::kPeer)) return found;  // That explains all refusals, and has a message of its own.
+  // This node's own expired certificate explains all refusals, and is reported separately.
+  if (tls_.has_expired(TlsUse::kPeer)) return found;
   for (const auto& [id, peer] : peers_) {
     if (peer.refusal.empty()) continue;
-    auto& list = peer.refusal.contains(kHasExpiredOn) ? found.of_expired_peers : found.of_peers;
+    auto& list = peer.expired ? found.of_expired_peers : found.of_peers;
     list.push_back(text_of_refusal(id, peer.refusal));
   }
   return found;

@@ -40,7 +40,7 @@ class TlsAcceptor::Inside {
     });
   }
 
-  // Until somebody takes them, clients wait in the kernel's queue.
+  // Accepting starts only when a consumer has registered here. Until then clients wait in the listen backlog.
   void on_accepted(std::function<void()> wake) {
     const std::lock_guard lock(mutex_);
     wake_ = std::move(wake);
@@ -79,13 +79,14 @@ class TlsAcceptor::Inside {
   void accept_next() {
     acceptor_.async_accept([this](const Error& error, tcp::socket socket) {
       if (!acceptor_.is_open()) return;
-      if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });  // no descriptors
+      // The process is probably out of file descriptors.
+      if (error) return (void)worker_.loop().run_after(50 * kMillisecond, [this] { accept_next(); });
       begin(std::move(socket), PortKind::kClients, false);
       accept_next();
     });
   }
 
-  // A connection that says nothing costs only its descriptor.
+  // TLS state is allocated only when the first byte arrives, so an idle connection costs only its descriptor.
   void begin(tcp::socket socket, PortKind port, bool may_be_plain) {
     const auto shake = std::make_shared<Shake>(std::move(socket));
     shake->host = remote_host(shake->socket.next());
@@ -100,37 +101,38 @@ class TlsAcceptor::Inside {
     shaking_.emplace(shake->number = ++begun_, shake);
     ++owner_.waiting_;
     shake->limit = worker_.loop().run_after(kLimit, [this, shake] {
-      if (shake->may_be_plain && shake->first == 0) return let_in(shake);
+      if (shake->may_be_plain && shake->first == 0) return hand_to_server(shake);
       refuse(shake, "its handshake took longer than 5 s");
     });
     shake->socket.next().async_receive(boost::asio::buffer(&shake->first, 1), tcp::socket::message_peek,
                                        [this, shake](const Error& error, size_t) {
                                          if (!shaking_.contains(shake->number)) return;
                                          if (error) return drop(shake);  // most likely a check that the port is open
-                                         sort(shake);
+                                         detect_tls_and_handshake(shake);
                                        });
   }
 
-  void sort(const ShakePointer& shake) {
+  void detect_tls_and_handshake(const ShakePointer& shake) {
     if (shake->first != kTlsFirstByte) {
-      if (shake->may_be_plain) return let_in(shake);
-      tell_plain_client(shake->socket.next());
+      if (shake->may_be_plain) return hand_to_server(shake);
+      send_tls_required_error(shake->socket.next());
       return refuse(shake, "it does not speak TLS");
     }
     shake->socket.start_tls(TlsStream::accept(tls_.context(TlsUse::kClient)), nullptr,
                             [this, shake](const Error& error) {
                               if (!shaking_.contains(shake->number)) return;
-                              if (!error) return let_in(shake);
+                              if (!error) return hand_to_server(shake);
                               const std::string failure = shake->socket.failure();
                               refuse(shake, failure.empty() ? "it hung up in the handshake" : failure);
                             });
   }
 
-  static void tell_plain_client(tcp::socket& socket) {
+  static void send_tls_required_error(tcp::socket& socket) {
     Error ignored;
     std::array<char, 4096> command{};
     socket.non_blocking(true, ignored);
-    socket.read_some(boost::asio::buffer(command), ignored);  // Unread bytes would make the end a reset.
+    // Closing a socket with unread bytes would send a TCP reset.
+    socket.read_some(boost::asio::buffer(command), ignored);
     socket.write_some(boost::asio::buffer(std::string_view("-ERR this port takes only connections with TLS\r\n")),
                       ignored);
   }
@@ -159,7 +161,7 @@ class TlsAcceptor::Inside {
     drop(shake);
   }
 
-  void let_in(const ShakePointer& shake) {
+  void hand_to_server(const ShakePointer& shake) {
     Error error;
     AcceptedConnection accepted{shake->socket.next().release(error), shake->socket.take_tls(), {}, shake->port};
     if (error) return drop(shake);
@@ -179,7 +181,7 @@ class TlsAcceptor::Inside {
   const NodeTls::Log log_;
   HandshakeLoop worker_{"cairn-tls"};
   tcp::acceptor acceptor_{worker_.loop().context()};
-  std::map<uint64_t, ShakePointer> shaking_;  // the oldest first
+  std::map<uint64_t, ShakePointer> shaking_;  // The handshakes in progress, oldest first.
   uint64_t begun_ = 0;
   Refusals refusals_;
   std::mutex mutex_;

@@ -29,7 +29,8 @@ namespace {
 
 using nlohmann::json;
 
-// The leader of the system range searches to the end. This search only brings the refusal of a rule early.
+// The time limit of the local search for keys that conflict with a new prefix rule. It only gives an early error; the
+// leader of the system range makes the complete search.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
 json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr) {
@@ -83,13 +84,13 @@ AdminReply conflict(std::string detail, std::string field, std::string hint = "N
       .reply();
 }
 
-// The schema allows no other name.
+// Converts a name to its enum value. The JSON schema has already checked that the name is valid.
 template <class Choice, class Names>
 Choice choice_named(const Names& names, const json& name) {
   return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
 }
 
-void take_replication(const json& body, Replication& chosen) {
+void read_replication(const json& body, Replication& chosen) {
   const auto take = [&](const char* field, uint32_t& number) {
     if (body.contains(field)) number = body.at(field).is_null() ? 0 : body.at(field).get<uint32_t>();
   };
@@ -108,18 +109,18 @@ void take_replication(const json& body, Replication& chosen) {
   if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
 }
 
-// Null is 0. None: the text is no length of time that a keyspace may choose.
-std::optional<uint64_t> kept_ms_of(const json& text) {
+// Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
+std::optional<uint64_t> parse_retention_ms(const json& text) {
   if (text.is_null()) return 0;
   const auto ms = parse_long_duration(text.get_ref<const std::string&>());
   return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
 }
 
-std::optional<AdminReply> mistyped_time(const json& body) {
+std::optional<AdminReply> invalid_duration_reply(const json& body) {
   for (const auto& [field, path] :
        {std::pair("retention", "/retention"), std::pair("compaction.window", "/compaction/window")}) {
     const json::json_pointer place(path);
-    if (!body.contains(place) || kept_ms_of(body.at(place))) continue;
+    if (!body.contains(place) || parse_retention_ms(body.at(place))) continue;
     return Problem{.status = 400,
                    .detail = fmt::format("{} is {}, which is no length of time from 1s to 100y", field,
                                          sharding::quoted(body.at(place).get_ref<const std::string&>())),
@@ -130,25 +131,26 @@ std::optional<AdminReply> mistyped_time(const json& body) {
   return std::nullopt;
 }
 
-// A retention brings twcs along, and the window goes with twcs. Requires: no time is mistyped.
-void take_times(const json& body, KeyspaceRecord& record) {
-  if (body.contains("retention")) record.retention_ms = kept_ms_of(body.at("retention")).value_or(0);
+// Copies the retention and the compaction window from the request. A retention implies the strategy twcs, and only twcs
+// has a window. Requires: both durations are valid.
+void read_retention_and_window(const json& body, KeyspaceRecord& record) {
+  if (body.contains("retention")) record.retention_ms = parse_retention_ms(body.at("retention")).value_or(0);
   if (!body.contains("compaction")) {
     if (record.retention_ms != 0) record.strategy = storage::StrategyKind::kTwcs;
   } else if (const json& compaction = body.at("compaction"); compaction.contains("window")) {
-    record.window_ms = kept_ms_of(compaction.at("window")).value_or(0);
+    record.window_ms = parse_retention_ms(compaction.at("window")).value_or(0);
   } else if (record.strategy != storage::StrategyKind::kTwcs) {
     record.window_ms = 0;
   }
 }
 
-void take_choices(const json& body, KeyspaceRecord& record) {
-  take_replication(body, record.replication);
+void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
+  read_replication(body, record.replication);
   if (body.contains("compaction")) {
     const json& strategy = body.at("compaction").at("strategy");
     record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
   }
-  take_times(body, record);
+  read_retention_and_window(body, record);
   if (body.contains("compression")) {
     const json& algorithm = body.at("compression");
     record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
@@ -173,7 +175,7 @@ void take_choices(const json& body, KeyspaceRecord& record) {
 json loss_of_change(const Directory& directory, KeyspaceId id, const json& body) {
   const KeyspaceRecord& before = directory.keyspace(id);
   KeyspaceRecord after = before;
-  take_choices(body, after);
+  read_keyspace_settings(body, after);
   std::vector<std::string> losses;
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
     losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
@@ -195,8 +197,8 @@ json loss_of_change(const Directory& directory, KeyspaceId id, const json& body)
   return fmt::format("keyspace {} {}", is_default(id) ? "default" : before.name, fmt::join(losses, ", and "));
 }
 
-// For a dry run: a grant gets the member `loss`.
-AdminDone telling_loss(json loss, AdminDone done) {
+// Wraps `done` so that a successful dry run also reports, in the field `loss`, what the change would destroy.
+AdminDone with_loss_field(json loss, AdminDone done) {
   return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
     if (reply.status != 200) return done(std::move(reply));
     json granted = json::parse(reply.body);
@@ -230,7 +232,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict(why, "leader_zones"));
     if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
       return done_(conflict(why, "max_bytes"));
-    // What this node would refuse, or does not find in time, the leader decides: it knows more.
+    // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
@@ -287,11 +289,11 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   const Request request_;
   const bool dry_run_;
   const AdminDone done_;
-  bool over_ = false;  // the searches count no longer
+  bool over_ = false;  // Results of the key searches are ignored from now on.
 };
 
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
-  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
   record.number = body.value("number", 0U);
@@ -299,12 +301,12 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   if (const auto mistake = mistake_in_new_keyspace(record, s.node->directory())) return done(mistake->reply());
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
-// Builds of the first level change its row too, so it is written without a request.
+// The record of `default` is written directly, without a Request to the planner, as the oldest builds do too.
 void change_default(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
@@ -312,7 +314,7 @@ void change_default(const AdminSources& s, const json& body, bool dry_run, const
     return done(conflict(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
   }
   KeyspaceRecord record = directory.keyspace();
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   if (!record.rules.empty()) return done(conflict("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
     return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
@@ -353,9 +355,9 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
                         .field = "compaction"}
                     .reply());
   }
-  if (auto mistake = mistyped_time(body)) return done(std::move(*mistake));
+  if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord named;
-  take_choices(body, named);
+  read_keyspace_settings(body, named);
   if (const auto mistake = mistake_in_lists(named)) return done(mistake->reply());
   if (body.contains("feed")) {
     json rest = body;
@@ -366,10 +368,10 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return change_feed(
         s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
   }
-  if (dry_run) done = telling_loss(loss_of_change(s.node->directory(), *id, body), done);
+  if (dry_run) done = with_loss_field(loss_of_change(s.node->directory(), *id, body), done);
   if (is_default(*id)) return change_default(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
-  take_choices(body, record);
+  read_keyspace_settings(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
     return done(conflict(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
@@ -393,11 +395,11 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
                                             .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
                                             .is_wanted = [self] { return !self->is_given_up_; },
                                             .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
-                                           [self](std::string_view reply) { self->go_on(reply); });
+                                           [self](std::string_view reply) { self->delete_after_backup(reply); });
   }
 
  private:
-  // What would be refused anyway gets no backup.
+  // No backup is taken for a deletion that would be refused anyway.
   bool needs_backup() {
     id_ = s_.node->directory().keyspace_named(record_.name);
     const auto change = s_.node->preview({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});
@@ -419,7 +421,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     answer(accepted_reply({{"dry_run", false}, {"job", backup}, {"deletion_job", job_}, {"effect", effect}}, job_));
   }
 
-  void go_on(std::string_view reply) {
+  void delete_after_backup(std::string_view reply) {
     if (is_given_up_) return;
     if (reply.starts_with('-'))
       return answer(refusal_of(reply.starts_with("-ERR ") ? reply.substr(4) : reply, "/v1/backup-jobs"));
@@ -435,7 +437,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
              fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
     if (reply.status == 200) return s_.jobs->end(job_, Job::State::kDone);
     const std::string reason = json::parse(reply.body).value("detail", "");
-    s_.jobs->end(job_, reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed, reason);
+    s_.jobs->end(job_, state_of_unfinished_backup(reason), reason);
   }
 
   const AdminSources& s_;

@@ -18,9 +18,12 @@ std::string keyspace_name(const Directory& directory, KeyspaceId id) {
   return is_default(id) ? "default" : directory.keyspace(id).name;
 }
 
-bool loses_keys(const SizeLimit& limit) { return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction; }
+bool has_eviction(const SizeLimit& limit) {
+  return limit.max_bytes != 0 && limit.policy != EvictionPolicy::kNoEviction;
+}
 
-// Names the keyspace whose stream lies in `keyspace` and passes the test. Empty: there is none.
+// Returns the name of a keyspace whose change feed writes to a stream in `keyspace` and passes `test`, or an empty
+// string.
 std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
                              const std::function<bool(KeyspaceId source, std::string_view stream)>& test = {}) {
   for (const auto& [source, bytes] : directory.feeds()) {
@@ -33,14 +36,15 @@ std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
 
 uint64_t history_of(const ClusterRecord& cluster) { return hash64(cluster.uuid, cluster.given_up.size()); }
 
-// The clock keeps versions rising even if a recovery has taken the system range back.
+// Versions are based on the wall clock, so they keep rising even if a recovery has rolled the system range back.
 uint64_t next_feed_version(const PlannerFacts& facts) {
   uint64_t version = facts.wall_ms;
   for (const auto& [id, bytes] : facts.directory->feeds()) version = std::max(version, Feed::decode(bytes).version);
   return version + 1;
 }
 
-// The stream lies where a client without SELECT finds it. None: a rule for its prefix is not active yet.
+// Returns the keyspace in which a client without SELECT finds the stream's key, or nothing while a matching prefix rule
+// is not active yet.
 std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::string_view stream) {
   KeyspaceId found;
   size_t longest = 0;
@@ -56,9 +60,9 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
   return found;
 }
 
-// Returns Feed::ended for the time after `before`, which ends now. The streams of earlier feeds may not have been told
-// yet, so a few of them stay in the list.
-std::string with_ended(const Feed& before, uint32_t level) {
+// Returns the list Feed::ended with the feed `before` appended. A few earlier feeds stay in the list, because their end
+// may not have been written to their streams yet.
+std::string ended_feeds_with(const Feed& before, uint32_t level) {
   if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
   std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);
   if (all.size() == kEndedFeedsMax) all.erase(all.begin());
@@ -79,7 +83,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
                                         keyspace_name(directory, feed.keyspace));
   if (feed.keyspace == source) return place + " itself; create another keyspace with a prefix of the stream";
   if (consensus::is_convergent(feed.keyspace)) return place + ", which is eventually consistent";
-  if (loses_keys(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
+  if (has_eviction(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
   if (Feed::decode(directory.feed(feed.keyspace)).is_on()) return place + ", which has a feed";
   const auto is_taken = [&](KeyspaceId other, std::string_view key) { return other != source && key == feed.stream; };
   const std::string rival = source_of_stream(directory, feed.keyspace, is_taken);
@@ -109,7 +113,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
   if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   const Feed before = Feed::decode(directory.feed(id));
   Feed feed = Feed::decode(request.text);
-  const std::string ended = with_ended(before, directory.level());
+  const std::string ended = ended_feeds_with(before, directory.level());
   DirectoryChange change;
   if (feed.stream.empty()) {
     change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
@@ -165,7 +169,7 @@ std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId ke
 }
 
 std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
-  const std::string source = loses_keys(limit) ? source_of_stream(directory, keyspace) : "";
+  const std::string source = has_eviction(limit) ? source_of_stream(directory, keyspace) : "";
   return source.empty() ? "" : fmt::format("it has the stream of the feed of {}, so it cannot evict", source);
 }
 

@@ -29,7 +29,7 @@ bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
 }
 
-// Empty: it can take a replica now.
+// Returns why the node cannot receive a replica now, or an empty string if it can.
 std::string why_no_destination(const NodeRecord& node, const PlannerFacts& facts) {
   if (node.membership != Membership::kUp)
     return fmt::format("node {} is {}", node.id.value, to_string(node.membership));
@@ -49,7 +49,7 @@ class Grant {
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
-      case Request::Kind::kMove: CAIRN_TRY_VOID(request_.serial != 0 ? take_back() : move()); break;
+      case Request::Kind::kMove: CAIRN_TRY_VOID(request_.serial != 0 ? cancel_order() : move()); break;
       case Request::Kind::kTransfer: CAIRN_TRY_VOID(transfer()); break;
       case Request::Kind::kDrain: CAIRN_TRY_VOID(drain()); break;
       case Request::Kind::kResume: CAIRN_TRY_VOID(resume()); break;
@@ -77,8 +77,9 @@ class Grant {
     return found->second;
   }
 
-  // `whole`: all its copies must be well.
-  Result<sharding::RangeDescriptor> free_range(RangeId id, bool whole) const {
+  // Returns the range's descriptor if a new change may be ordered for it. With `whole`, all its replicas must be
+  // healthy.
+  Result<sharding::RangeDescriptor> range_without_order(RangeId id, bool whole) const {
     if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
@@ -96,7 +97,7 @@ class Grant {
   Result<sharding::RangeDescriptor> range_to_reshape(RangeId id) const {
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
-    if (protocol == consensus::Protocol::kRaft) return free_range(id, true);
+    if (protocol == consensus::Protocol::kRaft) return range_without_order(id, true);
     return refusal("the ranges of a keyspace with the consensus {} keep their bounds", to_string(protocol));
   }
 
@@ -131,7 +132,7 @@ class Grant {
     CAIRN_TRY(const auto left, range_to_reshape(request_.range));
     const auto* next = directory_.range_map().span_behind(left);
     if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
-    CAIRN_TRY(const auto right, free_range(next->range, true));
+    CAIRN_TRY(const auto right, range_without_order(next->range, true));
     for (const auto& [node, replica] : left.members) {
       if (right.replica_on(node).value == 0) CAIRN_TRY_VOID(check_destination(node));
     }
@@ -146,7 +147,7 @@ class Grant {
   }
 
   Result<void> move() {
-    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY(const auto row, range_without_order(request_.range, false));
     CAIRN_TRY_VOID(member(request_.from));
     CAIRN_TRY_VOID(check_destination(request_.node));
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
@@ -161,7 +162,7 @@ class Grant {
     return {};
   }
 
-  // Warns if the zone or machine that gets a copy then has so many that the range depends on it.
+  // Warns if the zone or machine that gets a replica then has so many that the range depends on it.
   void warn_of_majority(const std::vector<NodeId>& nodes, std::string_view kind, std::string NodeRecord::*domain) {
     const std::string& name = directory_.nodes().at(request_.node).*domain;
     const auto is_there = [&](const auto& node) { return node.second.*domain == name; };
@@ -174,10 +175,10 @@ class Grant {
                     name, copies, nodes.size());
   }
 
-  // By a move to the present members, as the RangeDirector takes orders back. That is safe however far the range has
-  // come: the row names the old replicas until the system range has recorded the end, and its log alone decides a
-  // merge.
-  Result<void> take_back() {
+  // Cancels a range's pending change by ordering a move to its current members, as RangeDirector does. That is safe at
+  // any stage: the descriptor lists the old replicas until the system range records the end, and only the system range
+  // decides a merge.
+  Result<void> cancel_order() {
     const sharding::RangeDescriptor* row = directory_.find_range(request_.range);
     if (row == nullptr || row->serial != request_.serial || !directory_.with_orders().contains(row->id))
       return Error{ErrorCode::kNotFound, "it is too late: that job has ended"};
@@ -189,7 +190,7 @@ class Grant {
           row->id.value, row->id.value);
     }
     if (row->order.kind == sharding::RangeOrder::Kind::kMove) {
-      CAIRN_TRY_VOID(may_stay(*row));
+      CAIRN_TRY_VOID(check_cancellable(*row));
     } else if (const sharding::RangeDescriptor* other = directory_.find_range(row->order.other)) {
       rows.push_back(other);
     }
@@ -198,8 +199,9 @@ class Grant {
     return {};
   }
 
-  // Not where the planner would order the same again, or the way back may wait for a silent node.
-  Result<void> may_stay(const sharding::RangeDescriptor& row) const {
+  // Refuses a cancellation if the planner would order the same change again, or if undoing it may wait for an
+  // unreachable node.
+  Result<void> check_cancellable(const sharding::RangeDescriptor& row) const {
     if (row.order.members == row.members)
       return refusal("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
     for (const auto& member : row.members) {
@@ -221,7 +223,7 @@ class Grant {
   }
 
   Result<void> transfer() {
-    CAIRN_TRY(const auto row, free_range(request_.range, false));
+    CAIRN_TRY(const auto row, range_without_order(request_.range, false));
     CAIRN_TRY_VOID(check_destination(request_.node));
     if (row.replica_on(request_.node).value == 0)
       return refusal("node {} has no replica of range {}", request_.node.value, row.id.value);
@@ -277,7 +279,7 @@ class Grant {
     size_t staying = 0, held = 0;
     uint64_t bytes = 0;
     std::set<std::string> zones, machines;
-    size_t machines_left = 0;  // A node that names no machine is one of its own.
+    size_t machines_left = 0;  // A node without a machine name counts as a separate machine.
     for (const auto& [id, other] : directory_.nodes()) {
       if (id == node.id || other.leaves() || facts_.is_dead(id)) continue;
       ++staying;
@@ -286,7 +288,8 @@ class Grant {
     }
     for (const auto& [id, row] : directory_.ranges()) {
       const bool holds = row.replica_on(node.id).value != 0;
-      // A node without a copy may be the only place for that of another node that leaves.
+      // Even a node without a replica of this range matters: it may be the only destination for the replica of another
+      // leaving node.
       const bool moves =
           holds || std::ranges::any_of(row.members, [&](const auto& member) {
             const auto record = directory_.nodes().find(member.first);
@@ -310,7 +313,7 @@ class Grant {
             "permanently, `cairnd recover` continues without them",
             id.value);
       }
-      if (!facts_.reaches(node.id)) continue;  // Its zone and its machine protect no copy any more.
+      if (!facts_.reaches(node.id)) continue;  // An unreachable node adds no failure domain.
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
         return refusal(
             "node {} is the last one of zone {}, and only {} zones would be left for {} replicas; add a node first",
@@ -348,11 +351,11 @@ std::string reply_of(const Result<DirectoryChange>& granted) {
                              : std::string(granted.error().code == ErrorCode::kNotFound ? kNoSuchThing : kCannotBe) +
                                    granted.error().message;
   std::ranges::replace_if(
-      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // of a zone
+      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // A zone name may contain line breaks.
   return text + "\r\n";
 }
 
-std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
+std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts) {
   std::vector<std::string> found;
   for (const auto& [id, row] : facts.directory->ranges()) {
     if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
@@ -375,7 +378,7 @@ std::vector<std::string> hindrances(NodeId node, const PlannerFacts& facts) {
   return found;
 }
 
-std::vector<std::string> hindrances(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+std::vector<std::string> blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   std::vector<std::string> found;
   if (!has_quorums(row, facts)) found.push_back(fmt::format("most replicas of range {} do not answer", row.id.value));
   for (const auto& member : row.joining) {

@@ -1,5 +1,5 @@
 // Remembers how the moves, splits, merges and cancelled decommissions of the cluster have ended. The directory only
-// shows what is under way, so each node derives the results from the changes that it applies. Pure.
+// shows what is in progress, so each node derives the results from the changes that it applies. Pure.
 //
 // Invariant: a result is recorded only if both the state before and the state after the deciding change were observed.
 #pragma once
@@ -48,7 +48,7 @@ class JobHistory {
 
   static void advance(Entry& entry, const Directory& directory);
   void observe_nodes(const Directory& directory);
-  void keep(Entry entry);
+  void record_ended(Entry entry);
   template <class Test>
   const Entry* find_entry(const Test& test) const;
 

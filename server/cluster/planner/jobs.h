@@ -63,6 +63,9 @@ struct Job {
   void end(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
+
+// Returns kCancelled or kFailed for a backup job that did not succeed, from the reason that the catalog has stored.
+Job::State state_of_unfinished_backup(std::string_view reason);
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
@@ -74,7 +77,7 @@ std::string taken_back_mark(std::string_view job);
 
 // These describe a job that runs, without its progress and without what blocks it.
 Job job_of_order(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
-Job job_of_leaving(const NodeRecord& node);
+Job decommission_job(const NodeRecord& node);
 
 // Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
 // that are being built.

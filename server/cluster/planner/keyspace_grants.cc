@@ -20,7 +20,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kNameBytesMax = 64;
 constexpr uint32_t kKeyspaceNumberMax = 65535;
-constexpr size_t kFenceOrdersMax = 64;  // under way
+// The limit of concurrent orders that update the prefix rules, indexes or feed of a range.
+constexpr size_t kFenceOrdersMax = 64;
 constexpr std::string_view kCursorsName = "cursors";
 
 template <class... Args>
@@ -91,7 +92,8 @@ class NewPlaces {
  private:
   struct Share {
     std::string zone, machine;
-    bool silent = false, spared = false;  // it gets a copy only if there are too few others
+    // With either flag, the node gets a replica only if there are too few other nodes.
+    bool silent = false, spared = false;
     size_t own = 0, all = 0, own_led = 0, all_led = 0;
   };
   std::map<NodeId, Share> nodes_;
@@ -99,7 +101,7 @@ class NewPlaces {
 
 class KeyspaceGrant {
  public:
-  // `restore` is the number of the fence of the restore that asks, or 0.
+  // If a restore makes the request, `restore` is the number of its RestoreFence. Otherwise it is 0.
   KeyspaceGrant(const PlannerFacts& facts, KeyspaceRecord wanted, uint64_t restore = 0)
       : facts_(facts),
         directory_(*facts.directory),
@@ -108,7 +110,7 @@ class KeyspaceGrant {
         edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
-    if (const auto mistake = mistake_in_shape(wanted_)) return objection("{}", mistake->text);
+    if (const auto mistake = check_name_and_sharding(wanted_)) return objection("{}", mistake->text);
     if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
     if (directory_.keyspaces().size() > kKeyspacesMax)
       return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
@@ -119,7 +121,7 @@ class KeyspaceGrant {
     if (compound && directory_.level() < kCompoundShardingLevel)
       return objection("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
-    // Only a number that somebody has named is a floor.
+    // The initial number of ranges limits merges only if the user has chosen it.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
         directory_.level() >= kRangesMinLevel)
       wanted_.ranges_min = 1;
@@ -132,7 +134,7 @@ class KeyspaceGrant {
                         (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) | id_bits_of(wanted_.sharding)};
     KeyspaceRecord record = wanted_;
     record.rules.clear();
-    CAIRN_TRY_VOID(choose(id, record));
+    CAIRN_TRY_VOID(apply_settings(id, record));
     CAIRN_TRY_VOID(add(id, record));
     if ((ordered || compound) && !directory_.keyspaces().contains(kCursorKeyspace))
       CAIRN_TRY_VOID(
@@ -144,7 +146,7 @@ class KeyspaceGrant {
   Result<DirectoryChange> change() {
     CAIRN_TRY(const KeyspaceId id, existing());
     KeyspaceRecord record = directory_.keyspace(id);
-    CAIRN_TRY_VOID(choose(id, record));
+    CAIRN_TRY_VOID(apply_settings(id, record));
     edits_.change.keyspaces[id] = record;
     return done(fmt::format("keyspace {} is changed", record.name));
   }
@@ -172,7 +174,7 @@ class KeyspaceGrant {
     return !fence_refusal(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
   }
 
-  // Requires: the change has the row of the cluster.
+  // Requires: the pending change already contains the ClusterRecord.
   Result<void> drop(KeyspaceId id) {
     if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
     if (is_closed(id))
@@ -209,7 +211,8 @@ class KeyspaceGrant {
     for (const auto& [id, record] : directory_.keyspaces()) {
       if (record.number != wanted_.number) continue;
       if (restore_ == 0) return objection("keyspace {} has the number {}", record.name, record.number);
-      // One change deletes the stand-in and creates its successor. Otherwise a client would make another in between.
+      // The automatically created keyspace with this number is replaced in one atomic change. Otherwise a client could
+      // create it again in between.
       CAIRN_TRY_VOID(drop(id));
       edits_.change.events.push_back(fmt::format("keyspace {} gives way to {}", record.name, wanted_.name));
     }
@@ -217,8 +220,8 @@ class KeyspaceGrant {
     return {};
   }
 
-  // What may change during the life of a keyspace.
-  Result<void> choose(KeyspaceId id, KeyspaceRecord& record) const {
+  // Validates and applies the settings that can be changed after a keyspace is created.
+  Result<void> apply_settings(KeyspaceId id, KeyspaceRecord& record) const {
     CAIRN_TRY_VOID(check_rebalancing(record.sharding, wanted_.rebalancing));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
@@ -250,7 +253,7 @@ class KeyspaceGrant {
       return objection("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
-      CAIRN_TRY(const KeyspaceId from, giver_of(id, record, rule.prefix));
+      CAIRN_TRY(const KeyspaceId from, previous_owner_of(id, record, rule.prefix));
       if (is_closed(from))
         return objection("the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
       record.rules.push_back({rule.prefix, from});
@@ -258,8 +261,9 @@ class KeyspaceGrant {
     return {};
   }
 
-  // A new prefix may refine the active rules of other keyspaces, and overlaps with nothing else.
-  Result<KeyspaceId> giver_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
+  // Returns the keyspace that has owned the keys with `prefix` so far. The prefix may extend an active rule of another
+  // keyspace; any other overlap is an error.
+  Result<KeyspaceId> previous_owner_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
     CAIRN_TRY_VOID(check_prefix(prefix));
     if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
     std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
@@ -282,7 +286,7 @@ class KeyspaceGrant {
     if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
     if (consensus::is_convergent(giver))
       return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
-    if (const search::Definition* index = index_beside_rule(directory_, giver, prefix))
+    if (const search::Definition* index = index_conflicting_with_prefix(directory_, giver, prefix))
       return objection("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
                        sharding::quoted(index->name));
     if (const std::string why = feed_objection_to_rule(directory_, giver, prefix); !why.empty())
@@ -343,7 +347,7 @@ Result<void> check_prefix(std::string_view prefix) {
   return {};
 }
 
-std::optional<KeyspaceMistake> mistake_in_shape(const KeyspaceRecord& wanted) {
+std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wanted) {
   if (const Result<void> good = check_keyspace_name(wanted.name); !good)
     return KeyspaceMistake{"name", good.error().message};
   if (wanted.name == "system" || wanted.name == kCursorsName)
@@ -399,7 +403,7 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   record.limit = {};  // A cache in database 0 must not make another database lose keys.
   record.name = fmt::format("db{}", number);
   for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);
-  // `default` may have these three from the row of the cluster.
+  // For `default`, these three settings may be stored in the ClusterRecord.
   record.ranges = std::min(directory.cluster()->ranges, kNewRangesMax);
   if (record.ranges_min == 0) record.ranges_min = directory.cluster()->ranges_min;
   record.rebalancing = directory.rebalancing();
@@ -421,7 +425,7 @@ void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
   }
 }
 
-bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
+bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
   const std::vector<std::string> wanted = fences_of(directory)[keyspace];
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
@@ -432,7 +436,7 @@ bool fences_stand(const Directory& directory, KeyspaceId keyspace) {
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory) {
   for (const auto& [id, record] : directory.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {
-      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && fences_stand(directory, rule.from)))
+      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && ranges_enforce_rules(directory, rule.from)))
         return std::pair(id, rule);
     }
   }

@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "consensus/quorum_rule.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -17,7 +18,8 @@ using Held = std::map<NodeId, std::vector<SurvivingReplica>>;
 using HeldAs = SurvivingReplica::State;
 
 constexpr Duration kElectionsAwaited = 30 * kSecond;
-// Lost entries may have given out so many ids of ranges and of replicas, and so many serials.
+// Lost log entries may have allocated range ids, replica ids and serial numbers. A recovery skips this many of each to
+// avoid reusing one.
 constexpr uint64_t kIdsSkipped = 1000;
 
 std::vector<NodeId> without(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
@@ -29,14 +31,16 @@ bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lo
   return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
 }
 
-// It was admitted, but the system range has not taken it in yet. So it holds nothing, and cannot hear of a recovery.
+// Whether the node has joined but has no replica yet, not even of the system range. Such a node cannot learn of a
+// recovery.
 bool is_newcomer(NodeId node, const PlannerFacts& facts) {
   return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
          std::ranges::none_of(facts.directory->ranges(),
                               [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
-// Its replicas cannot be brought in line by the orders that the row has, or will get.
+// Whether the surviving replicas' view of a range (`shape`) differs from its stored descriptor in a way that no
+// ordinary order could reconcile.
 bool contradicts(const RangeDescriptor& shape, const RangeDescriptor* row) {
   if (row == nullptr || row->generation != shape.generation || row->serial < shape.serial) return true;
   return std::ranges::any_of(shape.members,
@@ -56,7 +60,7 @@ class Rebuild {
       if (!map.has(id)) edits_.change.ranges[id] = std::nullopt;
     }
     for (const auto& [keyspace, record] : directory_.keyspaces()) tile(keyspace, map, cluster);
-    thaw_orphans();
+    cancel_orphaned_merges();
     for (const auto& [node, replicas] : held_) {
       for (const SurvivingReplica& replica : replicas) {
         if (!map.has(replica.shape.id)) cluster.dropped.insert(replica.shape.id);
@@ -96,7 +100,7 @@ class Rebuild {
         return shape->id == span.range && shape->generation == span.generation;
       });
       const RangeDescriptor& range = newer != newer_.end() ? **newer : backed_.at(span.range);
-      if (newer != newer_.end()) follow(range);
+      if (newer != newer_.end()) adopt_leader_view(range);
       RangeDescriptor before = gap;
       before.end_key = range.start_key;
       gap.start_key = range.end_key;
@@ -109,8 +113,8 @@ class Rebuild {
     fill(std::move(gap), cluster);
   }
 
-  // The row becomes what the leader of the range knows.
-  void follow(RangeDescriptor shape) {
+  // Overwrites the stored descriptor with the view of the range's leader.
+  void adopt_leader_view(RangeDescriptor shape) {
     for (const RangeDescriptor* known : {directory_.find_range(shape.id), &std::as_const(shape)}) {
       if (known == nullptr) continue;
       shape.serial = std::max(shape.serial, known->serial);
@@ -139,8 +143,8 @@ class Rebuild {
     edits_.put(std::move(gap));
   }
 
-  // Nobody would end the merge of a range whose neighbour has another row now.
-  void thaw_orphans() {
+  // Cancels the merges that the recovery has left without a partner. Their ranges would otherwise stay frozen.
+  void cancel_orphaned_merges() {
     for (const auto& [id, row] : backed_) {
       if (row.order.merges() && !edits_.change.ranges.contains(id))
         edits_.move(row, sharding::nodes_of(row.members), "nodes were given up");
@@ -162,8 +166,8 @@ class Rebuild {
   const Directory& directory_;
   const Held& held_;
   RangeChangeOrders edits_;
-  std::map<RangeId, RangeDescriptor> backed_;  // rows of which a copy has survived
-  std::vector<const RangeDescriptor*> newer_;  // what leaders know that their rows contradict
+  std::map<RangeId, RangeDescriptor> backed_;  // The descriptors of the ranges that have a surviving replica.
+  std::vector<const RangeDescriptor*> newer_;  // The leaders' views that contradict the stored descriptors.
 };
 }  // namespace
 
@@ -192,8 +196,8 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
 Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
   const Directory& directory = *facts.directory;
-  if (directory.level() < kOrdersLevel || facts.group0 == nullptr)
-    return refusal(fmt::format("the cluster is below level {}, or this node has not read its rows", kOrdersLevel));
+  if (facts.group0 == nullptr) return refusal("this node has not read the rows of the system range yet");
+  if (directory.level() < kOrdersLevel) return refusal(level_too_low("recovery from a lost majority", kOrdersLevel));
   for (const NodeId id : lost) {
     if (!directory.all_nodes().contains(id)) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
     if (facts.reaches(id) || facts.node(id).heard) return refusal(fmt::format("node {} answers", id.value));
@@ -254,7 +258,7 @@ DirectoryChange QuorumLossPlanner::next(const PlannerFacts& facts) {
   return Rebuild(facts, held).run();
 }
 
-void shed_given_up(const Directory& directory, RangeChangeOrders& edits) {
+void plan_removal_of_lost_nodes(const Directory& directory, RangeChangeOrders& edits) {
   const std::set<NodeId>& lost = directory.cluster()->given_up;
   if (std::ranges::none_of(lost, [&](NodeId id) { return directory.nodes().contains(id); })) return;
   for (const auto& [id, row] : directory.ranges()) {

@@ -22,14 +22,16 @@ using NodeRole = sharding::NodeCondition::Role;
 
 constexpr uint32_t kSplitsAtOnce = 4;
 constexpr Duration kFrozenAtMost = kSecond, kPreparesAtMost = 10 * kSecond;
-// In this time the nodes learn of a merge, and the flushes of clients that they have begun before reach both ranges.
+// The minimum length of a merge's prepare phase. It lets all nodes learn of the merge, and lets a FLUSHDB that began
+// earlier reach both ranges.
 constexpr Duration kPreparesAtLeast = 100 * kMillisecond;
 constexpr Duration kFirstMergePause = kSecond, kLongestMergePause = 3600 * kSecond;
-constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // for a destination that is silent
+constexpr Duration kMoveWaitsAtMost = 60 * kSecond;  // How long a move waits for an unreachable destination.
 constexpr Duration kUnfitAfter = kSecond, kFitAfter = 5 * kSecond;
 constexpr Duration kPlanAfterFacts = 200 * kMillisecond;
 constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
-constexpr size_t kRangesAPause = 500;  // both are as much longer as there are more ranges
+// Both planning intervals grow in proportion to the number of ranges divided by this.
+constexpr size_t kRangesAPause = 500;
 
 std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) {
   std::vector<sharding::NodeCondition> nodes;
@@ -38,7 +40,7 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
     NodeRole role = record.membership == Membership::kDrained ? NodeRole::kDrained : NodeRole::kUp;
     if (record.leaves()) role = NodeRole::kLeaving;
     if (facts.is_dead(id) || record.membership == Membership::kLost) role = NodeRole::kDead;
-    // It gets nothing before its zone and machine are known.
+    // A node gets no replicas until its zone and machine are recorded.
     const bool takes = facts.reaches(id) && node.has_room && !node.leaving && node.is_located_by(record);
     nodes.push_back({id, record.zone, role, takes, node.silent_for >= kMoveWaitsAtMost || !node.has_room,
                      record.machine, node.room_bytes, node.disk_bytes});
@@ -47,9 +49,10 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
   return nodes;
 }
 
-// A site that is silent as a whole may be cut off and take writes: its replicas stay.
-std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCondition> nodes,
-                                                   const PlannerFacts& facts) {
+// Keeps the nodes of a wholly unreachable site from counting as dead. The site may only be partitioned and still accept
+// writes, so its replicas must not be replaced.
+std::vector<sharding::NodeCondition> keep_partitioned_sites(std::vector<sharding::NodeCondition> nodes,
+                                                            const PlannerFacts& facts) {
   for (sharding::NodeCondition& node : nodes) {
     const auto speaks_for_it = [&](const auto& other) { return other.zone == node.zone && facts.reaches(other.id); };
     if (node.role == NodeRole::kDead && !facts.directory->nodes().at(node.id).leaves() &&
@@ -59,8 +62,9 @@ std::vector<sharding::NodeCondition> sparing_sites(std::vector<sharding::NodeCon
   return nodes;
 }
 
-// The planner knows slots. A range of an ordered keyspace stands for two, or for one if it cannot split.
-void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits) {
+// The placement planner works with hash slots. So a range of an ordered keyspace is given two artificial slots, or one
+// if it cannot split.
+void assign_artificial_slots(sharding::RangeCondition& range, size_t place, bool splits) {
   range.first_slot = static_cast<uint32_t>(2 * place);
   range.last_slot = range.first_slot + (splits ? 1 : 0);
   if (range.hot_split != 0) range.hot_split = range.last_slot;
@@ -68,10 +72,10 @@ void stand_for_slots(sharding::RangeCondition& range, size_t place, bool splits)
 
 void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
   const Directory& directory = *facts.directory;
-  std::set<RangeId> awaited;  // by a neighbour that comes to merge
+  std::set<RangeId> awaited;  // The ranges to whose nodes a neighbour is moving in order to merge.
   for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
   const auto spans = directory.range_map().spans(keyspace);
-  // An import or a restore is no lasting client.
+  // Leaders do not follow the temporary load of an import or a restore.
   const bool follows_clients = facts.settings->follow_clients && directory.import_of(keyspace) == 0;
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
@@ -102,11 +106,12 @@ void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<
          .leader_zones = directory.keyspace(keyspace).leader_zones});
     if (!is_ordered(keyspace)) continue;
     const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
-    stand_for_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
+    assign_artificial_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
   }
 }
 
-// Keyspaces of one range that have as many copies are planned as one, so that they spread.
+// Groups the ranges for planning. Single-range keyspaces with the same replication factor form one group, so that they
+// are spread over the nodes.
 std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(const PlannerFacts& facts) {
   std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
   std::map<uint32_t, KeyspaceId> first_whole;
@@ -148,8 +153,8 @@ std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, Keys
   return traffic;
 }
 
-// The system range keeps which keyspaces cross, because their higher limit of size has to outlast a restart of all
-// nodes.
+// Stores in the system range which keyspaces get multi-slot commands. Their ranges split at a larger size, and that
+// must survive a restart of all nodes.
 void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
   std::set<KeyspaceId> crossing;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
@@ -180,7 +185,7 @@ void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
   }
 }
 
-void give(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
+void issue_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
   switch (order.kind) {
@@ -209,7 +214,8 @@ void RangeDirector::carried_out(const Request& report) {
   if (progress.serial == report.serial) progress.done[report.node] = report.position;
 }
 
-// Each replica has its own log, and tells when it has fetched what the old ones have.
+// Whether a move is complete. With consensus one report is enough. In an eventually consistent range each replica has
+// its own log, and reports separately that it has fetched the data.
 bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& row) {
   const auto& done = progress_of(row.id, row.serial).done;
   if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();
@@ -220,7 +226,7 @@ bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& 
 }
 
 // True: the moves that have ended are not recorded yet, because more of them are about to end.
-bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
+bool RangeDirector::waits_to_batch_moves(const PlannerFacts& facts) {
   if (facts.gather_moves_for == 0) return false;
   size_t moves = 0, ended = 0;
   for (const RangeId id : facts.directory->with_orders()) {
@@ -235,7 +241,7 @@ bool RangeDirector::gathers_moves(const PlannerFacts& facts) {
   return gathers;
 }
 
-void RangeDirector::conclude(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
+void RangeDirector::complete_order(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.merges()) {
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
@@ -292,7 +298,7 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
   edits.change.ranges[left.id] = edits.change.ranges[right.id] = std::nullopt;
 }
 
-void RangeDirector::judge_fitness(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes) {
+void RangeDirector::update_leader_eligibility(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes) {
   // What this node has seen in an earlier term as leader of the system range is outdated.
   if (facts.now > std::exchange(judged_at_, facts.now) + kFitAfter) fitness_.clear();
   for (sharding::NodeCondition& node : nodes) {
@@ -320,18 +326,18 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
-  const bool gathers = gathers_moves(facts);
+  const bool gathers = waits_to_batch_moves(facts);
   for (const RangeId id : directory.with_orders()) {
     const RangeDescriptor& row = *directory.find_range(id);
-    if (!gathers || row.order.kind != OrderKind::kMove) conclude(facts, row, edits);
+    if (!gathers || row.order.kind != OrderKind::kMove) complete_order(facts, row, edits);
   }
   update_nodes(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
-  judge_fitness(facts, cluster.nodes);
+  update_leader_eligibility(facts, cluster.nodes);
   if (!plan_is_due(facts, cluster.nodes)) return {};
-  shed_given_up(directory, edits);
+  plan_removal_of_lost_nodes(directory, edits);
   if (edits.change.empty()) renew_feeds(facts, edits.change);
   if (edits.change.empty()) follow_rules(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
@@ -345,9 +351,9 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
     cluster.ranges = std::move(ranges);
     cluster.traffic = planned_traffic(facts, keyspace);
     const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
-    cluster.nodes = sites ? sparing_sites(planned_nodes_, facts) : planned_nodes_;
+    cluster.nodes = sites ? keep_partitioned_sites(planned_nodes_, facts) : planned_nodes_;
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
-      give(order, facts, edits);
+      issue_order(order, facts, edits);
   }
   return std::move(edits.change);
 }

@@ -14,7 +14,8 @@ constexpr Duration kBrokenConfirmedAfter = 1500 * kMillisecond;  // All nodes ha
 constexpr Duration kSlowHolds = 3 * kSecond;
 constexpr Duration kLinkMovesLeadersAfter = 4 * kSecond;  // A relay carries the commands until then.
 constexpr Duration kProbationMax = 640 * kSecond;
-constexpr Duration kRelapseWithin = 60 * kSecond;  // After the end of a probation.
+// A fault this soon after the end of a probation doubles the next one.
+constexpr Duration kRelapseWithin = 60 * kSecond;
 constexpr Duration kShortLife = 5 * kSecond;
 constexpr uint32_t kShortLivesOfCrashLoop = 2;
 constexpr Duration kBriefingMax = 500 * kMillisecond;  // A member that runs has dialled a new process by then.
@@ -22,7 +23,7 @@ constexpr Duration kNewcomerFor = kBrokenConfirmedAfter + kBriefingMax;
 
 using LinkViews = std::map<NodeId, LinkView>;
 
-// The ends that are heard here decide, and the worse opinion counts.
+// Combines the available reports of the link's two ends. If they disagree, the worse one counts.
 Ailment ailment_of_link(const LinkViews& views, NodeId a, NodeId b) {
   bool told = false, broken = false;
   for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
@@ -46,7 +47,7 @@ std::set<NodeId> living_nodes(const LinkViews& views) {
   return living;
 }
 
-// This is the usual case, and it takes no look at single links.
+// A fast check for the common case in which all links are healthy.
 bool all_reach_all(const LinkViews& views) {
   const auto reaches_all = [&](const auto& entry) {
     return entry.second.slow.empty() && entry.second.reaches.size() + 1 == views.size() &&
@@ -63,10 +64,11 @@ struct Found {
   std::map<NetworkDiagnosis::Link, Ailment> links;
 };
 
-// Only a link with a load looks slow, so those of a narrow node do so one after the other. A link that is `known` as
-// slow therefore still counts against its ends, and a slow link is blamed on an end for which `is_to_blame` holds.
-Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
-              const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
+// Finds the nodes and links that look faulty now. Only a loaded link looks slow, so the links of a node with little
+// bandwidth look slow one at a time. A link that is `known` as slow therefore still counts against its ends, and a slow
+// link is attributed to an end for which `is_to_blame` holds.
+Found find_faults(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
+                  const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
   if (all_reach_all(views)) return {views.size(), {}, {}};
   const std::set<NodeId> living = living_nodes(views);
   Found found{living.size(), {}, {}};
@@ -100,7 +102,7 @@ Found examine(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ail
 }  // namespace
 
 template <class Subject>
-void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
+void NetworkDiagnosis::DebouncedFaults<Subject>::update(Instant now, const std::map<Subject, Ailment>& found) {
   for (const auto& [subject, ailment] : found) {
     Seen& known = seen.try_emplace(subject, Seen{ailment, now, now}).first->second;
     // A node that loses many packets seems cut off now and then, and stays slow meanwhile.
@@ -119,31 +121,31 @@ void NetworkDiagnosis::Lasting<Subject>::update(Instant now, const std::map<Subj
 
 void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation) {
   CAIRN_ASSERT(first_probation > 0 && first_probation <= kProbationMax);
-  follow_older_probations(views);
+  track_older_probations(views);
   Found found =
-      examine(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
-  // A slow node that reaches no majority has no news that it is well.
+      find_faults(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
+  // A slow node stays slow while it reaches no majority, because there is no evidence of its recovery.
   for (const auto& [node, view] : views) {
     const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
     if (!reaches_most && of(node) == Ailment::kSlow) found.nodes.try_emplace(node, Ailment::kSlow);
   }
   nodes_.update(now, found.nodes);
-  // The links of an ill node go bad one after the other, and recover so too.
+  // Ignore the links of a faulty node, which fail and recover at different times.
   const auto has_ill_end = [&](const auto& link) {
     return of(link.first.first) != Ailment::kNone || of(link.first.second) != Ailment::kNone;
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
-  acquit_healthy_ends();
-  for (const Link& link : relieved_links(now, views)) found.links.try_emplace(link, Ailment::kSlow);
-  // A narrow link looks well as soon as other ways have its load. So it counts as slow while both its ends are on the
-  // probation that it has caused, and commands keep away from it.
+  end_probation_of_healthy_ends();
+  for (const Link& link : slow_links_needing_probation(now, views)) found.links.try_emplace(link, Ailment::kSlow);
+  // A link with little bandwidth looks healthy as soon as relays carry its load. So it stays slow, and commands avoid
+  // it, while both its ends are on the probation that it has caused.
   const auto is_spared = [&](const auto& link) {
     return links_.of(link.first) == Ailment::kSlow && !found.links.contains(link.first) &&
            link.second.last >= link.second.first + kLinkMovesLeadersAfter && on_probation(link.first.first) &&
            on_probation(link.first.second);
   };
-  std::map<Link, Lasting<Link>::Seen> spared;
+  std::map<Link, DebouncedFaults<Link>::Seen> spared;
   std::ranges::copy_if(links_.seen, std::inserter(spared, spared.end()), is_spared);
   links_.update(now, found.links);
   for (const auto& [link, seen] : spared) {
@@ -164,7 +166,7 @@ std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(
 }
 
 // A link whose fault has been traced to a slow end no longer counts against its other end.
-void NetworkDiagnosis::acquit_healthy_ends() {
+void NetworkDiagnosis::end_probation_of_healthy_ends() {
   for (const Link& link : links_.confirmed | std::views::keys) {
     if (of(link.first) != Ailment::kSlow && of(link.second) != Ailment::kSlow) continue;
     const NodeId end = of(link.first) == Ailment::kSlow ? link.second : link.first;
@@ -178,8 +180,8 @@ void NetworkDiagnosis::acquit_healthy_ends() {
 
 // Returns the slow links that would be forgotten now, and have caused no probation. Such a link may look well only
 // because a relay has its load. So it is found slow once more, which puts its ends on probation.
-std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::relieved_links(Instant now,
-                                                                     const std::map<NodeId, LinkView>& views) const {
+std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::slow_links_needing_probation(
+    Instant now, const std::map<NodeId, LinkView>& views) const {
   std::vector<Link> relieved;
   for (const auto& [link, seen] : links_.seen) {
     if (links_.of(link) != Ailment::kSlow || now < seen.last + kSlowHolds ||
@@ -200,7 +202,7 @@ bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const 
   return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
 }
 
-void NetworkDiagnosis::follow_briefing(Instant now, NodeId self, bool all_have_told) {
+void NetworkDiagnosis::update_briefing(Instant now, NodeId self, bool all_have_told) {
   CAIRN_ASSERT(self.value != 0);
   self_ = self;
   if (!briefing_since_) briefing_since_ = now;
@@ -208,7 +210,7 @@ void NetworkDiagnosis::follow_briefing(Instant now, NodeId self, bool all_have_t
   is_newcomer_ = briefed_at_ && now < *briefed_at_ + kNewcomerFor;
 }
 
-void NetworkDiagnosis::follow_older_probations(const std::map<NodeId, LinkView>& views) {
+void NetworkDiagnosis::track_older_probations(const std::map<NodeId, LinkView>& views) {
   for (const auto& [node, view] : views) {
     if (!view.on_probation) {
       older_probations_.erase(node);
@@ -218,8 +220,9 @@ void NetworkDiagnosis::follow_older_probations(const std::map<NodeId, LinkView>&
   }
 }
 
-// A node on probation for slowness is to blame for its slow links. This life has not seen the cause of an older
-// probation, but an ill link would have put its other end on probation too, unless that end has restarted since.
+// A node on probation for slowness is to blame for its slow links. If the probation began before this process started,
+// its cause is unknown. But a faulty link would have put its other end on probation too, unless that end has restarted
+// since.
 bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const {
   if (older_probations_.contains(end) && end != self_ && other != self_) {
     const auto view = views.find(other);
@@ -229,8 +232,8 @@ bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<Node
   return probation != probations_.end() && probation->second.was_slow && on_probation(end);
 }
 
-// A leader at an ill link would leave the copy at the other end behind for good. That is only worth a change if some
-// node has no ill link.
+// Returns the slow nodes and the ends of faulty links. With a leader at one end, the replica at the other would never
+// catch up. The ends are included only if some other node is left to lead.
 std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
   std::set<NodeId> unfit;
   for (const Link& link : links_.confirmed | std::views::keys) {
@@ -245,7 +248,7 @@ std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) con
   return unfit;
 }
 
-// A restart ends a probation, since it may have mended the cause.
+// A restart ends a probation, since it may have repaired the cause.
 void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& unfit,
                                          const std::map<NodeId, LinkView>& views, Duration first_probation) {
   for (const NodeId node : unfit) probations_.try_emplace(node);
@@ -270,7 +273,7 @@ void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkV
   for (const auto& [node, view] : views) {
     Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
     if (life.incarnation != view.life) {
-      // Lives that have ended before this node heard of them count as short.
+      // Incarnations that ended before this node saw them count as short-lived.
       const bool has_gap = life.incarnation.value != 0 && view.life > life.incarnation;
       const uint64_t unheard = has_gap ? view.life.value - life.incarnation.value - 1 : 0;
       life = {view.life, now + kShortLife, (now < life.short_until ? life.short_ones + 1 : 0) + unheard};

@@ -1,5 +1,5 @@
-// The way of the range loop's frames into its Transport. It counts them, knows whether any wait for a flush, and lets
-// the forwarded commands of a turn, or their replies, share one frame for each peer.
+// Passes the range loop's frames to the Transport. It counts them, tracks whether a flush is needed, and batches the
+// forwarded commands, or replies, of one event loop iteration into one frame for each peer.
 #pragma once
 
 #include <functional>
@@ -83,10 +83,10 @@ class FrameSender {
     std::string bytes;
   };
 
-  void hand_over(NodeId to, Channel channel, std::string frame);
+  void pass_to_transport(NodeId to, Channel channel, std::string frame);
   void close_bundles(NodeId to);
   uint64_t bundled_bytes(NodeId to) const;
-  Channel take(NodeId to, Channel channel);
+  Channel choose_channel(NodeId to, Channel channel);
 
   Bypasses bypasses_;
   std::set<NodeId> sent_large_to_;  // Channel::kLarge has taken a frame for these peers since its last failed dial.

@@ -22,7 +22,8 @@ struct SnapshotBeginFrame {
   std::string configuration;  // The group's configuration at position.index.
   std::string manifest;
   std::vector<storage::SnapshotFile> files;
-  std::optional<storage::RowSum> rows;  // It is sent from level 23 on, and spares the receiver a count.
+  // Totals of the rows, so that the receiver need not scan them. Sent from level 23 on.
+  std::optional<storage::RowSum> rows;
   std::string encode() const;
   static std::optional<SnapshotBeginFrame> decode(std::string_view frame);
 };
@@ -54,7 +55,7 @@ struct SnapshotResumeFrame {
   static std::optional<SnapshotResumeFrame> decode(std::string_view frame);
 };
 
-// A replica that is blank or has damaged files asks its leader for a snapshot with this frame. The only answer is a
+// A replica that is blank or has corrupt files asks its leader for a snapshot with this frame. The only answer is a
 // SnapshotBeginFrame, so the replica asks again until one comes.
 struct SnapshotRequestFrame {
   RangeId range;

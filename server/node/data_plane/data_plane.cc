@@ -23,7 +23,7 @@ void DataPlane::end_turn() {
   ending_turn_ = true;
   host_.hear_links();
   node_.memory->admit_waiting();
-  routing_.begin_rounds();
+  routing_.withdraw_closed_clients();
   coordination_.begin_rounds();
   for (coordination_.send_round(); driver_.any_touched() || routing_.has_round(); coordination_.send_round()) {
     routing_.send_round();
@@ -42,7 +42,8 @@ void DataPlane::end_turn() {
 
 void DataPlane::tick(Instant now) {
   timed_writer_.look(now);
-  if (!storage().log_moves()) log().flush();  // records that nobody has asked to write are no fault of the disk
+  // Flush buffered records, so that their wait is not mistaken for a stalled disk.
+  if (!storage().log_moves()) log().flush();
   range_store_.tick(now);
   driver_.touch_those_with_orders();
   routing_.tick();

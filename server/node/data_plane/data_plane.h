@@ -9,8 +9,8 @@
 
 namespace cairn::server {
 
-// It joins the owners of three folders (RangeStore, Routing, Coordination), hands them the events of its data transport
-// and of its node, and says in which order they end a turn. Thread safety: on its loop.
+// Owns RangeStore, Routing and Coordination, passes them the events of the transport and of the node, and fixes the
+// order of their work at the end of each event loop iteration. Thread safety: on the range loop.
 class DataPlane final : public TransportEvents, private RangeStoreHost {
  public:
   // The references outlive the data plane.
@@ -27,7 +27,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void options_changed() { range_store_.options_changed(); }
   void directory_changed();
   void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
-  void peer_lost(NodeId peer) { tell_of({peer, PeerLoss::Cause::kUnreachable}); }
+  void peer_lost(NodeId peer) { notify_peer_loss({peer, PeerLoss::Cause::kUnreachable}); }
 
   CommandRouter& router() { return coordination_.router(); }  // The commands of this node's connections go here.
   RangeRouter& range_router() { return routing_.router(); }
@@ -69,7 +69,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void take_frame(const PeerIdentity& from, SharedBytes frame);
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
   void on_relay_lost(NodeId from, NodeId to);
-  void tell_of(const PeerLoss& loss);
+  void notify_peer_loss(const PeerLoss& loss);
 
   // RangeStoreHost
   void replica_added(Replica& replica) override;

@@ -33,12 +33,12 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   // other replicas can commit without it. The leader then sends the entries again.
   bool takes(const Replica& replica, const consensus::AppendRequest& append);
   // Whether a local leader should hold this message back, because the follower has no room for its log entries.
-  bool keeps_back(RangeId range, NodeId to, const consensus::Message& message) const;
+  bool withholds_append(RangeId range, NodeId to, const consensus::Message& message) const;
 
  private:
   double follower_write_delay(const Replica& replica) const;
-  bool others_suffice(const Replica& replica) const;
-  bool trickles(uint64_t bytes);
+  bool has_quorum_without_self(const Replica& replica) const;
+  bool admit_at_limited_rate(uint64_t bytes);
 
   const NodeStorage& storage_;
   const Ranges& ranges_;
@@ -46,7 +46,7 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.
   bool pacing_ = false;          // A timer will call resume().
-  Instant trickled_until_ = 0;   // The entries that were taken in a trickle have used up the time until then.
+  Instant trickled_until_ = 0;   // The rate limit for appends on a full disk is used up until this time.
   RangeId resumed_first_;        // The next pass of resume() begins after this range.
 };
 

@@ -38,7 +38,7 @@ class ClientOriginWatch : NodePart {
   bool loop_is_full() const { return relief_.yields(); }
 
  private:
-  // The round of LoopRelief that is under way.
+  // The current measurement period for LoopRelief.
   struct Round {
     Instant began = 0;
     uint64_t uptime_ms = 0, busy_us = 0;  // These are the node's figures at its beginning.
@@ -46,7 +46,7 @@ class ClientOriginWatch : NodePart {
   };
 
   bool is_on() const;
-  ClientPlace inherited(const sharding::RangeDescriptor& shape) const;
+  ClientPlace inherited_client_place(const sharding::RangeDescriptor& shape) const;
   ClientOrigins::Period take_period(Replica& replica) const;
 
   const NodeHealthMonitor& health_;

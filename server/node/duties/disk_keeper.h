@@ -18,13 +18,14 @@ class DiskKeeper : NodePart {
  public:
   explicit DiskKeeper(const NodePart& part);
 
-  // A start may spend the whole reserve. The first call comes before it writes anything, the second when all is open.
+  // Startup may use all reserved space. Call begin_start() before its first write, and end_start() when the log and the
+  // store are open.
   void begin_start();
   void end_start();
   void tick(Instant now);
 
   std::optional<TempBytes> claim(uint64_t bytes, storage::DiskUse use);
-  // A write has found no space in spite of its claim. True: the reserve has given some more.
+  // Call this when a write has failed for lack of space. Returns true if shrinking the reserve file has freed some.
   bool make_room();
   // The room that the node would have if its files took `freed` bytes less.
   uint64_t room_without(uint64_t freed) const;
@@ -40,13 +41,13 @@ class DiskKeeper : NodePart {
 
   void count_tables();
   void measure();
-  void follow_debts(uint64_t growth_max);
+  void adjust_reserve(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
   void note_refused_write();
   void probe_quota(Instant now);
   void note_fullness();
-  void tell_storage();
-  void look_for_held_files(Instant now);
+  void report_space_to_storage();
+  void measure_held_files(Instant now);
   uint64_t known_file_bytes() const;
 
   storage::DiskAccount account_;

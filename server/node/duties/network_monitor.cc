@@ -11,7 +11,8 @@
 
 namespace cairn::server {
 namespace {
-// All nodes find a slow one at nearly the same time. This is long enough for their promises to end and for an election.
+// How long a slow node is treated as dead. All nodes detect it at nearly the same time, so this is enough for its
+// leases to expire and for an election.
 constexpr Duration kShunFor = 1500 * kMillisecond;
 constexpr Duration kShunPause = 10 * kSecond;
 
@@ -29,8 +30,9 @@ bool has_peers(const NodeState& state) {
   return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) { return is_peer(node.second, state); });
 }
 
-// A peer counts as heard from its first frame on, which may be an answer that says nothing of its links.
-bool all_peers_have_told(const NodeState& state) {
+// Whether all peers have reported their links. Being reachable is not enough, because a peer's first frame may lack
+// that report.
+bool all_peers_reported_links(const NodeState& state) {
   return std::ranges::all_of(state.directory.nodes(), [&](const auto& node) {
     if (!is_peer(node.second, state)) return true;
     const auto report = state.liveness.find(node.first);
@@ -41,13 +43,14 @@ bool all_peers_have_told(const NodeState& state) {
 
 void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
-  // A slow node waits for its peers' word that it is well. The only survivor of a recovery would wait for ever.
+  // Only reports of peers can clear a node's slow state, so the sole survivor of a recovery has to reset it.
   if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
-    state_.network.follow_briefing(now, state_.identity.node, state_.network.briefed() || all_peers_have_told(state_));
-  follow_nodes(now);
-  follow_links();
+    state_.network.update_briefing(now, state_.identity.node,
+                                   state_.network.briefed() || all_peers_reported_links(state_));
+  handle_slow_nodes(now);
+  handle_faulty_links();
 }
 
 std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
@@ -57,7 +60,7 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
   for (const auto& [node, report] : state_.liveness) {
     if (report.liveness.reachable) own.reaches.push_back(node);
     if (report.slow) own.slow.push_back(node);
-    // A node that stands still has a message of its own, and counts as dead here.
+    // A stalled node counts as dead here. The status reports it separately.
     if (!report.heard() || report.stands_still || members_among({node}, state_).empty()) continue;
     views[node] = {report.liveness.incarnation, members_among(report.reachable, state_),
                    members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_),
@@ -67,7 +70,7 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
   return views;
 }
 
-void NetworkMonitor::follow_nodes(Instant now) {
+void NetworkMonitor::handle_slow_nodes(Instant now) {
   std::erase_if(slow_nodes_, [&](const auto& entry) {
     const Ailment ailment = state_.network.of(entry.first);
     if (ailment == Ailment::kNone)
@@ -83,7 +86,7 @@ void NetworkMonitor::follow_nodes(Instant now) {
   }
 }
 
-void NetworkMonitor::follow_links() {
+void NetworkMonitor::handle_faulty_links() {
   const NodeId self = state_.identity.node;
   const auto before = std::exchange(ill_links_, state_.network.ill_links());
   for (const auto& [link, ailment] : ill_links_) {
@@ -99,8 +102,8 @@ void NetworkMonitor::follow_links() {
   }
 }
 
-// Whether the node leads a range in which most voters are well and could do without it.
-bool NetworkMonitor::leads_in_vain(NodeId node) const {
+// Whether the node leads a range in which most voters are healthy and could do without it.
+bool NetworkMonitor::is_replaceable_leader(NodeId node) const {
   const auto is_well = [&](const consensus::Member& voter) {
     return state_.reaches(voter.node) && state_.network.of(voter.node) == Ailment::kNone;
   };
@@ -117,9 +120,10 @@ void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
   Instant& shun_at = slow_nodes_.at(node);
   if (state_.network.of(state_.identity.node) != Ailment::kNone || now < shun_at) return;
   shun_at = now + kShunPause;
-  // The first shun also takes back the commands that wait for the node. It would only stop a range that needs the node.
+  // The first time, also ignore a node that leads nothing here, to reroute the commands that wait for it. Do not if it
+  // leads only ranges that need it for their majority.
   const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
-  if (leads_in_vain(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
+  if (is_replaceable_leader(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
     links_->shun(node, kShunFor);
 }
 

@@ -20,14 +20,14 @@ class NetworkMonitor : NodePart {
 
  private:
   std::map<NodeId, LinkView> link_views() const;
-  void follow_nodes(Instant now);
-  void follow_links();
-  bool leads_in_vain(NodeId node) const;
+  void handle_slow_nodes(Instant now);
+  void handle_faulty_links();
+  bool is_replaceable_leader(NodeId node) const;
   void depose(Instant now, NodeId node, bool first);
 
   const std::unique_ptr<LinkDriver>& links_;
-  std::map<NodeId, Instant> slow_nodes_;                 // Each is not shunned again before its time.
-  std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The ill links of the last tick.
+  std::map<NodeId, Instant> slow_nodes_;  // For each slow node, the earliest time to treat it as dead again.
+  std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The faulty links of the last tick.
 };
 
 }  // namespace cairn::server

@@ -14,23 +14,26 @@ namespace {
 constexpr Duration kReportEvery = kSecond;
 constexpr Duration kChangeEvery = 200 * kMillisecond;
 constexpr size_t kReplicasATick = 1000;
-constexpr Duration kIdleSurveyEach = 20 * kMillisecond;  // between two surveys of an idle node, for each replica
-constexpr Duration kLagAfter = 3 * kSecond;              // without an entry for so long: a copy lags
-constexpr Duration kAwayPause = 500 * kMillisecond;      // between two tries to hand one leadership away
+// An idle node waits this long per replica between two surveys.
+constexpr Duration kIdleSurveyEach = 20 * kMillisecond;
+constexpr Duration kLagAfter = 3 * kSecond;  // A replica lags if it has lacked a log entry for this long.
 constexpr Duration kSummaryGood = 100 * kMillisecond;
 constexpr size_t kClockSamples = 5;
-constexpr Duration kRoomSettles = 6 * kSecond;      // longer than a tablet waits before it tries again to write
-constexpr Duration kNewsRepeatedFor = 4 * kSecond;  // Frames may be lost, and peers notice a change at different times.
-constexpr uint64_t kMissedTurnsMax = 2;  // After so many, the silence of an idle peer means nothing any more.
+// How long the disk counts as full after a failed write. It exceeds a tablet's retry interval.
+constexpr Duration kRoomSettles = 6 * kSecond;
+// How long a changed report is repeated to all peers. Frames may be lost, and peers notice a change at different times.
+constexpr Duration kNewsRepeatedFor = 4 * kSecond;
+// After this many missed reports, an idle peer's last report is no longer extended.
+constexpr uint64_t kMissedTurnsMax = 2;
 
-bool has_whole_copies(const HealthReport::Group& group) {
+bool has_healthy_replicas(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
 }
 
-bool tells_of_no_trouble(const HealthReport& report) {
+bool is_healthy_report(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
          report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
-         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_whole_copies);
+         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_healthy_replicas);
 }
 }  // namespace
 
@@ -39,28 +42,27 @@ void NodeHealthMonitor::tick(Instant now) {
   compactions_.look(now, data_plane_.store().write_pressure().unmerged_runs);
   watch_nodes(now);
   extend_unchanged_reports(now);
-  look_for_room(now);
-  if (!survey_ && now >= (changed() ? own_at_ + kChangeEvery : next_survey_)) {
-    nothing_happened(now) ? tell(now) : begin_survey(now);
+  update_disk_full_state(now);
+  if (!survey_ && now >= (needs_early_report() ? own_at_ + kChangeEvery : next_survey_)) {
+    may_skip_survey(now) ? broadcast_report(now) : begin_survey(now);
   }
-  if (survey_) look_on(now);
-  hand_away(now);
-  refuse_writes();
+  if (survey_) continue_survey(now);
 }
 
-// The others shall know at once who leads, and where they can hand leadership to.
-bool NodeHealthMonitor::changed() const {
+// Whether to report early, because peers need to know quickly who leads and who can accept leadership.
+bool NodeHealthMonitor::needs_early_report() const {
   return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
-         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != leaderships();
+         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != topology_changes();
 }
 
-// Differs once a range here has another leader or other copies, or a node has come or gone.
-uint64_t NodeHealthMonitor::leaderships() const { return hearings_ + data_plane_.status_changes(); }
+// Returns a counter that changes when a local range changes its leader or members, or a node comes or goes.
+uint64_t NodeHealthMonitor::topology_changes() const { return hearings_ + data_plane_.status_changes(); }
 
 bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
 
-// A write that has found no space may fail again. The account needs no such doubt, for it waits for room to spare.
-void NodeHealthMonitor::look_for_room(Instant now) {
+// After a write has failed for lack of space, the disk counts as full for a while, because the retry may fail too.
+// DiskAccount has its own hysteresis and needs no such delay.
+void NodeHealthMonitor::update_disk_full_state(Instant now) {
   if (!data_plane_.log().has_room() || !data_plane_.store().has_room()) room_at_ = now + kRoomSettles;
   state_.full.own = state_.full.account || now < room_at_;
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
@@ -75,7 +77,8 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
       ++hearings_;
       summary_.reset();
     }
-    // Late reports look like a clock that is behind, also those that came before the way was found slow.
+    // Delayed reports make the peer's clock seem behind. So drop all its samples, including those from before the link
+    // was found slow.
     if (const auto peer = peers_.find(id); peer != peers_.end() && state_.is_slow(state_.identity.node, id))
       peer->second.clocks.clear();
     const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
@@ -88,37 +91,38 @@ void NodeHealthMonitor::watch_nodes(Instant now) {
   }
 }
 
-// ---- the own report ----
+// ---- this node's report ----
 
-// Thousands of idle replicas are looked at less often.
-bool NodeHealthMonitor::nothing_happened(Instant now) const {
-  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !changed() &&
-         logged() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
-         std::ranges::all_of(own_.led, has_whole_copies);
+// Whether the last report can be sent again without a new survey. That saves CPU on a node with thousands of idle
+// replicas.
+bool NodeHealthMonitor::may_skip_survey(Instant now) const {
+  return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !needs_early_report() &&
+         log_end() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
+         std::ranges::all_of(own_.led, has_healthy_replicas);
 }
 
-uint64_t NodeHealthMonitor::logged() const { return data_plane_.log().end().value; }
+uint64_t NodeHealthMonitor::log_end() const { return data_plane_.log().end().value; }
 
 void NodeHealthMonitor::begin_survey(Instant now) {
   survey_.emplace();
   surveyed_at_ = now;
-  surveyed_log_ = logged();
-  // What changes during a survey of several ticks may be behind its place already.
-  own_leaderships_ = leaderships();
+  surveyed_log_ = log_end();
+  // Read the counter now: a survey takes several ticks, and misses changes to replicas that it has already visited.
+  own_leaderships_ = topology_changes();
 }
 
-void NodeHealthMonitor::look_on(Instant now) {
+void NodeHealthMonitor::continue_survey(Instant now) {
   auto at = data_plane_.replicas().lower_bound(survey_->next);
   for (size_t seen = 0; at != data_plane_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
-    look_at(*at->second, now);
-  if (at == data_plane_.replicas().end()) return send(now);
+    survey_replica(*at->second, now);
+  if (at == data_plane_.replicas().end()) return finish_survey(now);
   survey_->next = at->first;
 }
 
-void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
+void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
-  if (look_at_pause(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
+  if (is_paused_too_long(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
     survey_->unwell[CopyState::kDamaged].push_back(range);
   } else if (!replica.writable()) {
@@ -141,7 +145,7 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
     CopyState state = CopyState::kWhole;
     if (peer != status.peers.end()) {
       state = peer->snapshotting ? CopyState::kSnapshot
-                                 : look_at_copy(replica, voter.node, peer->match, status.last_index, now);
+                                 : survey_follower(replica, voter.node, peer->match, status.last_index, now);
       if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
       if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
     }
@@ -150,8 +154,9 @@ void NodeHealthMonitor::look_at(const Replica& replica, Instant now) {
   survey_->led[std::move(copies)].push_back(range);
 }
 
-// It asks what the router asks before it hands a command to the replica, so it sees every cause.
-bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
+// Uses the same test as the router, Replica::leads(), so it detects every reason why an elected leader takes no
+// commands.
+bool NodeHealthMonitor::is_paused_too_long(const Replica& replica, Instant now) {
   if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
   Pause pause{replica.shape().generation, replica.shape().serial, now};
   const auto known = pauses_.find(replica.range());
@@ -161,9 +166,10 @@ bool NodeHealthMonitor::look_at_pause(const Replica& replica, Instant now) {
   return now >= pause.since + kReportGood;
 }
 
-// Some entries are always on their way. A copy lags if it still lacks one that was the newest some seconds ago.
-CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
-                                          Instant now) {
+// Some entries are always in flight. So a replica lags only if it still lacks an entry that was the newest some seconds
+// ago.
+CopyState NodeHealthMonitor::survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
+                                             Instant now) {
   if (match >= last) return CopyState::kWhole;
   const std::pair key{replica.range(), node};
   const auto known = marks_.find(key);
@@ -177,7 +183,7 @@ CopyState NodeHealthMonitor::look_at_copy(const Replica& replica, NodeId node, L
   return CopyState::kLagging;
 }
 
-void NodeHealthMonitor::send(Instant now) {
+void NodeHealthMonitor::finish_survey(Instant now) {
   HealthReport report;
   report.has_room = !state_.full.own;
   report.log_full = refuses_entries();
@@ -191,10 +197,10 @@ void NodeHealthMonitor::send(Instant now) {
   pauses_ = std::move(survey_->pauses);
   survey_.reset();
   own_ = std::move(report);
-  tell(now);
+  broadcast_report(now);
 }
 
-void NodeHealthMonitor::tell(Instant now) {
+void NodeHealthMonitor::broadcast_report(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
   if (own_.facts) {
@@ -206,7 +212,7 @@ void NodeHealthMonitor::tell(Instant now) {
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
-  const uint64_t rounds = repeats_itself(now) ? rest_rounds() : 1;
+  const uint64_t rounds = is_idle_and_unchanged(now) ? idle_report_intervals() : 1;
   const NodeId self = state_.identity.node;
   ++round_;
   for (const auto& [id, record] : state_.directory.nodes()) {
@@ -215,32 +221,34 @@ void NodeHealthMonitor::tell(Instant now) {
   }
 }
 
-// ClusterWallClock counts a report for five seconds. With rarer ones, the busy nodes alone would vote on the time.
-uint64_t NodeHealthMonitor::rest_rounds() const {
+// The result is capped because ClusterWallClock uses a report for only five seconds. With rarer reports, the busy nodes
+// alone would determine the cluster's time.
+uint64_t NodeHealthMonitor::idle_report_intervals() const {
   const uint32_t rounds = state_.rest_rounds();
   constexpr uint64_t kReportRoundsMax = 4;
   return rounds == 1 ? 1 : std::min<uint64_t>({rounds, kReportRoundsMax, state_.directory.nodes().size() - 1});
 }
 
-Duration NodeHealthMonitor::longest_report_interval() const { return rest_rounds() * kReportEvery; }
+Duration NodeHealthMonitor::longest_report_interval() const { return idle_report_intervals() * kReportEvery; }
 
 // True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
-bool NodeHealthMonitor::repeats_itself(Instant now) {
-  if (rest_rounds() == 1) return false;
-  uint64_t heard = hearings_ << 32;  // A cut between two peers is news too, because they need this node as a witness.
+bool NodeHealthMonitor::is_idle_and_unchanged(Instant now) {
+  if (idle_report_intervals() == 1) return false;
+  // A broken link between two peers counts as a change too, because each needs this node's report about the other.
+  uint64_t heard = hearings_ << 32;
   for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
   std::pair gist(own_, heard);
   gist.first.wall_ms = 0;
   if (own_.facts) gist.first.facts = NodeFacts{.version = {}, .users = own_.facts->users};
   const bool serves = own_.facts && own_.facts->commands_per_s != 0;
-  if (serves || !tells_of_no_trouble(own_) || gist != gist_) news_at_ = now;
+  if (serves || !is_healthy_report(own_) || gist != gist_) news_at_ = now;
   gist_ = std::move(gist);
   return now >= news_at_ + kNewsRepeatedFor;
 }
 
-// A peer sends every change at once. So its last report holds for as long as the link hears the process that sent it.
+// A peer reports every change at once. So its last report stays valid while heartbeats of the same process arrive.
 void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
-  const uint64_t rounds = rest_rounds();
+  const uint64_t rounds = idle_report_intervals();
   if (rounds == 1) return;
   for (auto& [id, peer] : peers_) {
     const consensus::PeerLiveness& link = state_.peer(id);
@@ -249,9 +257,10 @@ void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
   }
 }
 
-// At once: an operator who has taken a step on all nodes goes on with the next one.
+// Reports a change at once, because an operator who enables peer TLS in stages starts the next stage as soon as all
+// nodes have finished this one.
 void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
-  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) tell(loop_.now());
+  if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) broadcast_report(loop_.now());
 }
 
 void NodeHealthMonitor::greet(NodeId node) {
@@ -270,7 +279,8 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   peer.reported_at = loop_.now();
   if (!delayed) {
     state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
-    // A node that has just started gets the reports that have waited on a slow way before it knows the way as slow.
+    // Take no clock sample just after startup: the report may have been delayed on a link that is not yet known as
+    // slow.
     if (state_.network.has_judged(from.node))
       peer.clocks.push_back(static_cast<int64_t>(report->wall_ms - loop_.now() / kMillisecond));
   }
@@ -282,12 +292,12 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
   }
   if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
-  peer.well = tells_of_no_trouble(*report);
+  peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
   summary_.reset();
 }
 
-const NodeHealthMonitor::Peer* NodeHealthMonitor::fresh(NodeId node) const {
+const NodeHealthMonitor::Peer* NodeHealthMonitor::peer_with_valid_report(NodeId node) const {
   const auto found = peers_.find(node);
   if (found == peers_.end()) return nullptr;
   const Peer& peer = found->second;
@@ -314,22 +324,22 @@ std::optional<TlsFacts> NodeHealthMonitor::tls(NodeId node) const {
 
 uint32_t NodeHealthMonitor::level(NodeId node) const {
   if (node == state_.identity.node) return kBuildLevel;
-  const Peer* peer = fresh(node);
+  const Peer* peer = peer_with_valid_report(node);
   const consensus::PeerLiveness& link = state_.peer(node);
   const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
   return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
 }
 
-// The one in the middle: a report that was long under way says little.
+// Returns the median of the samples, since a delayed report gives an outlier.
 std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
-  const Peer* peer = fresh(node);
+  const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
   std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
   std::ranges::sort(clocks);
   return clocks[clocks.size() / 2] - static_cast<int64_t>(env_.clock->wall_ms() - loop_.now() / kMillisecond);
 }
 
-// What a process has said last holds, however long ago: its disk may keep it from saying more.
+// A process's last report counts however old it is, because a hung disk may keep it from sending another.
 DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
   DiskPace worst = DiskPace::kFine;
   if (node == state_.identity.node) {
@@ -348,59 +358,17 @@ bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
 }
 
 bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
-  const Peer* peer = fresh(node);
-  if (peer == nullptr) return true;  // of a build that says nothing
+  const Peer* peer = peer_with_valid_report(node);
+  if (peer == nullptr) return true;  // The node may run a build that sends no reports.
   if (!peer->report.has_room || peer->report.draining) return false;
   return std::ranges::none_of(peer->report.unwell,
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
 }
 
-// ---- full and slow disks ----
-
-// To whoever has all entries, and room. A slow node gives only to a disk that is fine: where all are strained by
-// the load, a change of leaders helps nobody.
-void NodeHealthMonitor::hand_away(Instant now) {
-  // The disk counts as the others have heard it.
-  const bool slow = own_.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
-  if (!state_.full.own && !slow && away_at_.empty() && own_.unwell.empty()) return;
-  if (state_.full.own && own_.has_room) return;  // the others hear of it first, or they would hand it back
-  std::map<RangeId, Instant> again;
-  for (const auto& [id, replica] : data_plane_.replicas()) {
-    const bool must = state_.full.own || !replica->writable();
-    if (!replica->core().may_propose() || (!must && !slow)) continue;
-    const auto tried = away_at_.find(id);
-    if (tried != away_at_.end() && now < tried->second) {
-      again.insert(*tried);
-      continue;
-    }
-    again[id] = now + kAwayPause;
-    if (const NodeId to = relief_for(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
-  }
-  away_at_ = std::move(again);
-}
-
-// `must`: this node cannot lead the range at all, so even a poor leader is better. 0: no voter is fit.
-NodeId NodeHealthMonitor::relief_for(const Replica& replica, bool must) const {
-  const consensus::Status status = replica.core().status();
-  NodeId best;
-  std::pair<bool, LogIndex> best_rank;
-  for (const consensus::PeerStatus& peer : status.peers) {
-    const NodeId node = peer.member.node;
-    if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable || !takes_leadership(node, replica.range()))
-      continue;
-    if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-    // A build without findings knows of no probation, and would hand the range straight back.
-    const bool keeps_it = own_.disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
-    const std::pair rank(keeps_it && disk_pace(node) == DiskPace::kFine && !is_poor_leader(node), peer.match);
-    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
-    best = node;
-    best_rank = rank;
-  }
-  return best;
-}
+// ---- full disks ----
 
 // A write that a majority cannot store would only wait: it is refused with the reason.
-void NodeHealthMonitor::refuse_writes() {
+void NodeHealthMonitor::refuse_writes_without_space() {
   std::vector<NodeId> full;
   for (const auto& [id, peer] : peers_) {
     if (state_.peer(id).reachable && !state_.has_room(id, loop_.now())) full.push_back(id);
@@ -415,7 +383,7 @@ void NodeHealthMonitor::refuse_writes() {
       ++reachable;
       with_room += std::ranges::find(full, voter.node) == full.end() ? 1 : 0;
     }
-    // A copy that waits for a snapshot stores nothing either, so the full one would have to.
+    // A replica that waits for a snapshot cannot store writes either, so it does not count towards the majority.
     if (with_room < reachable && replica->leads()) {
       for (const consensus::PeerStatus& peer : replica->core().status().peers) {
         const NodeId node = peer.member.node;
@@ -430,7 +398,7 @@ void NodeHealthMonitor::refuse_writes() {
   }
 }
 
-// ---- the whole ----
+// ---- the health of the cluster ----
 
 HealthView NodeHealthMonitor::view() const {
   HealthView view;
@@ -438,7 +406,7 @@ HealthView NodeHealthMonitor::view() const {
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
   view.briefed = state_.network.briefed();
-  // A node that is cut off has only old news of the links between the others.
+  // A partitioned node has only outdated reports on the links between the others.
   if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.links_with_symptoms(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();

@@ -1,6 +1,6 @@
 // Exchanges health reports with the other nodes: about disks, clocks, and the replicas of the ranges that each node
-// leads. So every node can say how the cluster is. It also hands leaderships away if the local disk is full or slow
-// or this node is on probation, and has writes refused that no majority has room for.
+// leads. So every node can say how the cluster is. It also makes replicas refuse the writes that no majority has disk
+// space for.
 #pragma once
 
 #include <deque>
@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/transport.h"
-#include "server/node/data_plane/compaction_gauge.h"
+#include "server/node/duties/compaction_gauge.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::server {
@@ -22,6 +22,8 @@ class NodeHealthMonitor : NodePart {
   explicit NodeHealthMonitor(const NodePart& part) : NodePart(part) {}
 
   void tick(Instant now);
+  // Tells each local replica whether too few of its voters have disk space to commit a write. Call it on every tick.
+  void refuse_writes_without_space();
   // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
   void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed);
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
@@ -32,18 +34,20 @@ class NodeHealthMonitor : NodePart {
   // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
   // local one.
   bool is_poor_leader(NodeId node) const;
+  DiskPace disk_pace(NodeId node) const;
+  const HealthReport& own_report() const { return own_; }  // The report that this node has sent last.
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
   const HealthSummary& summary() const;
   // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
   std::optional<int64_t> clock_ms(NodeId node) const;
-  // What another node has last said of itself, however long ago; null: nothing.
+  // Returns a peer's last reported figures, however old, or null.
   const NodeFacts* facts(NodeId node) const;
-  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Of this node too.
+  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Unlike facts(), this also works for the local node.
   // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
   // reported lately.
   uint32_t level(NodeId node) const;
-  Duration longest_report_interval() const;  // So rarely may a healthy peer report.
+  Duration longest_report_interval() const;  // The longest time between two reports of a healthy peer.
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
   const std::optional<NodeFacts>& own_facts() const { return own_facts_; }
   std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
@@ -82,28 +86,27 @@ class NodeHealthMonitor : NodePart {
     Pauses pauses;
   };
 
-  const Peer* fresh(NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
-  DiskPace disk_pace(NodeId node) const;
+  const Peer* peer_with_valid_report(
+      NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
   void watch_nodes(Instant now);
-  bool changed() const;
-  uint64_t leaderships() const;
-  bool nothing_happened(Instant now) const;
-  uint64_t logged() const;
+  bool needs_early_report() const;
+  uint64_t topology_changes() const;
+  bool may_skip_survey(Instant now) const;
+  uint64_t log_end() const;
   void begin_survey(Instant now);
-  void look_on(Instant now);
-  void look_at(const Replica& replica, Instant now);
-  bool look_at_pause(const Replica& replica, Instant now);  // True: the replica has taken no commands for too long.
-  CopyState look_at_copy(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
-  void send(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
-  void tell(Instant now);
-  uint64_t rest_rounds() const;  // An unchanged report goes to each peer in one of so many rounds.
-  bool repeats_itself(Instant now);
+  void continue_survey(Instant now);
+  void survey_replica(const Replica& replica, Instant now);
+  bool is_paused_too_long(const Replica& replica,
+                          Instant now);  // True: the replica has taken no commands for too long.
+  CopyState survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
+  void finish_survey(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
+  void broadcast_report(Instant now);
+  uint64_t idle_report_intervals()
+      const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
+  bool is_idle_and_unchanged(Instant now);
   void extend_unchanged_reports(Instant now);
   bool refuses_entries() const;  // See HealthReport::log_full.
-  void look_for_room(Instant now);
-  void hand_away(Instant now);
-  NodeId relief_for(const Replica& replica, bool must) const;
-  void refuse_writes();
+  void update_disk_full_state(Instant now);
   HealthView view() const;
 
   std::map<NodeId, Peer> peers_;
@@ -132,8 +135,7 @@ class NodeHealthMonitor : NodePart {
   Pauses pauses_;
   RangeId newest_range_;
   Instant settled_at_ = 0;
-  std::map<RangeId, Instant> away_at_;  // The leaderships that are being handed away, and when to try again.
-  Instant room_at_ = 0;                 // From then on the local disk counts as having room, unless it is full again.
+  Instant room_at_ = 0;    // From then on the local disk counts as having room, unless it is full again.
   bool refusing_ = false;  // Some peer's disk was full at the last tick, so replicas may be refusing writes.
   mutable std::optional<HealthSummary> summary_;
   mutable Instant summary_at_ = 0;

@@ -23,14 +23,15 @@ constexpr std::string_view kOutcomeUnknown =
 }  // namespace
 
 void PlannerDriver::tick() {
-  watch_silence();
-  go_on();
+  track_unreachable_nodes();
+  run_next_step();
 }
 
-// On every node, so that a new leader of the system range need not begin to count.
-void PlannerDriver::watch_silence() {
+// Tracks how long each member has been unreachable. Every node does so, so that a new leader of the system range does
+// not start from zero.
+void PlannerDriver::track_unreachable_nodes() {
   const Instant now = loop_.now();
-  const bool cut_off = !data_plane_.hears_system_leader();  // then all the others seem silent
+  const bool cut_off = !data_plane_.hears_system_leader();  // To a partitioned node, all others would seem dead.
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto hears_it = [&](const auto& peer) {
       return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
@@ -40,7 +41,7 @@ void PlannerDriver::watch_silence() {
   }
 }
 
-void PlannerDriver::go_on() {
+void PlannerDriver::run_next_step() {
   if (writing_) return;
   if (!data_plane_.leads_system() || !state_.directory_loaded || state_.draining) {
     for (const auto& [request, target] : std::exchange(requests_, {}))
@@ -62,13 +63,13 @@ void PlannerDriver::go_on() {
     const auto [request, target] = requests_.front();
     requests_.pop_front();
     serve(request, target, known);
-    go_on_later();
+    schedule_next_step();
   }
   if (auto* change = std::get_if<consensus::ChangeConfig>(&step)) replica->step(std::move(*change));
   if (const auto* transfer = std::get_if<consensus::Transfer>(&step)) replica->step(*transfer);
 }
 
-// After an error it looks again.
+// Searches for existing keys with the prefix of a new rule. After an error, a later call searches again.
 void PlannerDriver::check_rule() {
   const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
   if (!due) return;
@@ -78,15 +79,15 @@ void PlannerDriver::check_rule() {
                        [this, asked](const Result<std::optional<std::string>>& key) {
                          checking_ = false;
                          if (key) checked_.emplace(asked).found = key->has_value();
-                         if (key) go_on_later();
+                         if (key) schedule_next_step();
                        });
 }
 
-void PlannerDriver::go_on_later() {
+void PlannerDriver::schedule_next_step() {
   if (std::exchange(later_, true)) return;
   loop_.run_later([this] {
     later_ = false;
-    go_on();
+    run_next_step();
   });
 }
 
@@ -94,7 +95,7 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
   const auto request = Request::decode(encoded);
   RangeRouter& router = data_plane_.range_router();
   if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
-  go_on_later();
+  schedule_next_step();
   if (request->kind == Request::Kind::kCarriedOut) {
     planner_.carried_out(*request);
     return router.deliver(target, "+OK\r\n");
@@ -154,7 +155,7 @@ PlannerFacts PlannerDriver::facts() const {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
     if (const auto disk = health_.disk_facts(id)) {
-      // In whole percent, so that not every write calls for a new plan.
+      // Round down to whole percent, so that not every write triggers a new plan.
       const uint64_t percent = std::max<uint64_t>(disk->scale_bytes / 100, 1);
       node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
       node.disk_bytes = disk->scale_bytes;
@@ -189,7 +190,7 @@ void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
   auto answered = [this, done = std::move(done)](std::string_view reply) {
     const bool written = reply == "+OK\r\n";
     writing_ = false;
-    if (written) go_on_later();
+    if (written) schedule_next_step();
     if (done) done(written);
   };
   data_plane_.system_replica()->write(effects, {data_plane_.range_router().callback(std::move(answered))});

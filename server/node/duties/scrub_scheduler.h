@@ -18,14 +18,14 @@ class ScrubScheduler : NodePart {
 
   void load();  // Reads from disk when the last scrub of all replicas ended.
   void tick();
-  // Checks the SSTables of these replicas. False: a scrub is under way.
+  // Checks the SSTables of these replicas. False: a scrub is in progress.
   bool start(const std::vector<RangeId>& ranges);
-  bool cancel();  // false: none is under way
+  bool cancel();  // false: none is in progress
   storage::ScrubStatus status() const;
 
  private:
   void save();
-  void look_for_files();
+  void check_files_exist();
 
   Instant look_at_ = 0;
   uint64_t base_ms_ = 0;  // wall time at which the present interval began

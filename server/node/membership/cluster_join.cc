@@ -10,6 +10,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
+#include "server/node/membership/join_refusal.h"
 #include "server/node/membership/restore.h"
 #include "server/replica/replica.h"
 
@@ -18,14 +19,9 @@ namespace {
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
 constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
-constexpr Duration kUnansweredTold = 3 * kSecond;  // a node that waits to join asks more often
+// How long the status names a joining node's unreachable address. The node retries more often than this.
+constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
-constexpr std::string_view kNobodyAnswers = "and nobody answers at its new address";  // nodes compare this text
-constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name where the other nodes reach this one";
-constexpr std::string_view kLevelTooLow = "the cluster needs a newer version of Cairn";  // nodes compare this text
-constexpr std::string_view kNameClusterPort = "the cluster asks for a cluster port";     // and this one
-constexpr std::string_view kNotServed = "not a request this node serves";                // and this one
-constexpr std::string_view kWasRemoved = "has been removed from the cluster";            // and this one
 
 std::string refusal_frame(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -34,8 +30,8 @@ std::string refusal_frame(std::string cluster, std::string why) {
   return reply.encode();
 }
 
-// The record of a member or a new node with what it has announced, as far as the cluster's level can hold that. The
-// name is the one that it asks for, unless its present name stands for that.
+// Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
+// the name that it asks for, unless it already has that name with its number appended.
 NodeRecord record_after(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
@@ -56,11 +52,9 @@ std::string removed_text(NodeId node) {
                      node.value, kWasRemoved);
 }
 
-bool tells_of_removal(const Error& error) { return error.message.contains(kWasRemoved); }
-
 Result<void> ClusterJoin::load() {
   const Identity& identity = state_.identity;
-  if (identity.outlived.value != 0) return outlived_error(state_.options.data_dir, identity);
+  if (identity.outlived.value != 0) return outdated_directory_error(state_.options.data_dir, identity);
   CAIRN_TRY(peers_, load_peers(*env_.fs, state_.options.data_dir));
   state_.directory.set_own_cluster(identity.cluster);
   life_ = std::max<uint64_t>(1, env_.random->next());
@@ -76,7 +70,7 @@ Result<void> ClusterJoin::bootstrap() {
   }
   mark_cluster_id(state_.identity.cluster);
   loop_.note(LogLevel::kInfo, fmt::format("cluster {} created", to_hex(state_.identity.cluster)));
-  return take_part(Arrival::kNewMember);
+  return start_as_member(Arrival::kNewMember);
 }
 
 void ClusterJoin::ask(size_t attempt) {
@@ -92,22 +86,22 @@ void ClusterJoin::ask(size_t attempt) {
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
-    answered(std::move(reply), attempt);
+    on_join_reply(std::move(reply), attempt);
   }));
 }
 
-void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
+void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   const auto again = [&](std::string_view why) {
     if (attempt % 20 == 0) loop_.note(LogLevel::kInfo, fmt::format("joining: {}; trying again", why));
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
     // An older build cannot read the newer fields. They are left out one after the other, and announced later.
-    if (reply.error().message.contains(kNotServed)) {
+    if (parse_join_refusal(reply.error().message) == JoinRefusal::kUnknownRequest) {
       const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
       if (!had_name) names_tls_port_ = false;
     }
-    tell_of_wrong_address(reply.error());
+    warn_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
   const auto answer = JoinReplyFrame::decode(*reply);
@@ -120,21 +114,23 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
     return again("asked a node that does not lead the system range");
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
-    if (answer->detail == kLevelTooLow && !std::exchange(names_level_, true)) return ask(attempt);
-    if (answer->detail == kNameClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
+    const JoinRefusal refusal = parse_join_refusal(answer->detail);
+    if (refusal == JoinRefusal::kNeedsLevel && !std::exchange(names_level_, true)) return ask(attempt);
+    if (refusal == JoinRefusal::kNeedsClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
+    refused_as_removed_ = refusal == JoinRefusal::kRemoved;
     env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
     return;
   }
   addresses_accepted_ = true;
   state_.identity.node = answer->node;
   state_.identity.cluster = answer->cluster;
-  // Its clients need not wait for the directory to learn it.
+  // The answer has the cluster's format level, so clients need not wait until the directory is loaded.
   (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) hint(id).address = address;
   }
   save_hints();
-  if (const auto adopted = take_part(Arrival::kNewMember); !adopted) {
+  if (const auto adopted = start_as_member(Arrival::kNewMember); !adopted) {
     env_.fatal(adopted.error());
     return;
   }
@@ -142,14 +138,15 @@ void ClusterJoin::answered(Result<std::string> reply, size_t attempt) {
              fmt::format("joined cluster {} as node {}", to_hex(state_.identity.cluster), state_.identity.node.value));
 }
 
-// Once: the same answer comes many times a second.
-void ClusterJoin::tell_of_wrong_address(const Error& answer) {
-  if (answer.message.contains(kAdvertiseAdvice) && std::exchange(wrong_address_, answer.message) != answer.message)
-    loop_.note(LogLevel::kWarn, answer.message);
+// Logs each complaint about this node's address only once, because the request is retried many times a second.
+void ClusterJoin::warn_of_wrong_address(const Error& answer) {
+  const JoinRefusal refusal = parse_join_refusal(answer.message);
+  if (refusal != JoinRefusal::kWrongAddress && refusal != JoinRefusal::kStillAtOldAddress) return;
+  if (std::exchange(wrong_address_, answer.message) != answer.message) loop_.note(LogLevel::kWarn, answer.message);
 }
 
-// From here on the others hear of this life.
-Result<void> ClusterJoin::take_part(Arrival arrival) {
+// Starts acting as a member. From here on, peers see this incarnation of the node.
+Result<void> ClusterJoin::start_as_member(Arrival arrival) {
   CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
   const std::string& address = state_.options.addresses.peer;
@@ -166,17 +163,18 @@ Result<void> ClusterJoin::take_part(Arrival arrival) {
 
 void ClusterJoin::announce() {
   if (!taking_part_) return;
-  note_lives();
-  tell_life();
+  record_heartbeat_incarnations();
+  announce_incarnation();
   check_addresses();
-  claim_copy();
+  record_restored_cluster();
   announce_addresses();
   record_level();
-  settle_copy();
+  finalize_restored_name();
 }
 
-// From here on another name makes a copy of this copy.
-void ClusterJoin::settle_copy() {
+// Makes the name of a restored cluster final. From now on, `cairnd restore` with another name creates a further cluster
+// instead of correcting the name.
+void ClusterJoin::finalize_restored_name() {
   if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign()) {
     return;
@@ -238,9 +236,8 @@ NodeAddresses ClusterJoin::own_addresses() const {
 
 bool ClusterJoin::announces_name() const { return state_.level() >= kNodeNamesLevel && !state_.options.name.empty(); }
 
-// A node that was restarted with other addresses than the system range has of it says so to one member after the other,
-// until its record is right: they cannot reach it at the old ones. While it does not know its record it asks too, for
-// its peers may be unable to tell it.
+// After a restart with new addresses, the node announces them to one member after another until its record is updated.
+// It also does so while it does not know its record, since its peers may be unable to reach it.
 void ClusterJoin::announce_addresses() {
   const auto self = state_.directory.nodes().find(state_.identity.node);
   const bool known = self != state_.directory.nodes().end();
@@ -281,12 +278,14 @@ void ClusterJoin::announce_addresses() {
     loop_.note(LogLevel::kInfo, fmt::format("announcing new addresses to {}", to));
   }
   const auto answered = [this, to](const Result<std::string>& reply) {
-    if (!reply) return tell_of_wrong_address(reply.error());
+    if (!reply) return warn_of_wrong_address(reply.error());
     const auto answer = JoinReplyFrame::decode(*reply);
     if (!answer) return;
     if (answer->status == JoinReplyFrame::Status::kRefused) {
       if (answer->cluster == state_.identity.cluster) {
-        env_.fatal(Error{answer->detail.contains(kNobodyAnswers) ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
+        const JoinRefusal refusal = parse_join_refusal(answer->detail);
+        refused_as_removed_ = refusal == JoinRefusal::kRemoved;
+        env_.fatal(Error{refusal == JoinRefusal::kStillAtOldAddress ? ErrorCode::kInvalidArgument : ErrorCode::kInUse,
                          to + " has refused this node: " + answer->detail});
       } else if (strangers_.insert(to).second) {
         loop_.note(LogLevel::kWarn,
@@ -297,19 +296,20 @@ void ClusterJoin::announce_addresses() {
     }
     if (answer->status == JoinReplyFrame::Status::kAskOther) announce_to_ = answer->detail;
     if (answer->status == JoinReplyFrame::Status::kAccepted) addresses_accepted_ = true;
-    learn(*answer);
+    learn_peer_addresses(*answer);
   };
   env_.data->call(to, frame.encode(), loop_.unless_stopped(answered));
 }
 
-// The node that it takes for the leader of the system range may have been deposed by one that it does not hear.
+// Reaching the presumed leader of the system range is not enough, because an unreachable node may have replaced it. So
+// all members must be reachable.
 bool ClusterJoin::hears_the_cluster() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return data_plane_.leads_system() ||
          (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
 }
 
-void ClusterJoin::claim_copy() {
+void ClusterJoin::record_restored_cluster() {
   if (!state_.directory.foreign() || !state_.directory_loaded || planner_.writing() || state_.draining ||
       !data_plane_.leads_system()) {
     return;
@@ -332,7 +332,7 @@ void ClusterJoin::claim_copy() {
 }
 
 void ClusterJoin::serve(std::string_view request, Transport::CallDone done) {
-  if (const auto life = LifeFrame::decode(request)) return serve_life(*life, std::move(done));
+  if (const auto life = LifeFrame::decode(request)) return serve_incarnation_query(*life, std::move(done));
   if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
   done(Error{ErrorCode::kInvalidArgument, std::string(kNotServed)});
 }
@@ -346,24 +346,24 @@ void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
     return done(refusal_frame(state_.identity.cluster, removed_text(id)));
   }
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  if (known != nullptr) look_for(known->id, frame.addresses.peer, NamedBy::kItself);
+  if (known != nullptr) probe_new_address(known->id, frame.addresses.peer, NamedBy::kItself);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
   if (known == nullptr || old.empty() || known->id == state_.identity.node || old == frame.addresses.peer) {
     return answer_join(frame, std::move(done));
   }
-  serve_move(frame, *known, std::move(done));
+  serve_address_change(frame, *known, std::move(done));
 }
 
-// A member that has moved gets no address at which another node answers. A copy of it gets none while the member itself
-// is still there.
-void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
+// Handles a member's change of address. It is refused if another node answers at the new address, or if a different
+// process of the same member still answers at the old one.
+void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   const std::string old = known.addresses.peer;
   who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
     if (now && now->uuid != frame.uuid) return (*answer)(address_taken(frame, *now));
     who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
       const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
-      // The same process may have two addresses, say a number and a name.
+      // One process may answer at both addresses, such as an IP address and a host name.
       if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
       if (!now) {  // Most likely it is the member itself, which names a wrong address.
         const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
@@ -380,11 +380,12 @@ void ClusterJoin::serve_move(const JoinFrame& frame, const NodeRecord& known, Tr
 }
 
 // A new node counts, and replaces a member, only if it answers at the address that it names.
-void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
+void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
-    // The first version does not understand the question. It joins only at the first level, where it replaces nobody.
+    // The first release does not answer this identity check. It can join only at the first format level, where it
+    // replaces no member.
     if (there || state_.directory.level() < kRejoinLevel) return answer_join(frame, std::move(*answer), true);
     note_unanswered(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
@@ -392,7 +393,8 @@ void ClusterJoin::call_back(const JoinFrame& frame, Transport::CallDone done) {
   });
 }
 
-// The address of a member is refused for good. Otherwise a name may still lead to the machine that had it before.
+// The recorded address of another member is refused permanently. Any other conflict may be retried, because a DNS name
+// may still point to its previous machine.
 Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const {
   const NodeRecord* owner = state_.directory.node_by_uuid(there.uuid);
   if (owner == nullptr || owner->addresses.peer != frame.addresses.peer) {
@@ -403,7 +405,7 @@ Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const Lif
                        fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
 }
 
-std::string ClusterJoin::ask_other() const {
+std::string ClusterJoin::redirect_reply() const {
   JoinReplyFrame reply;
   reply.status = JoinReplyFrame::Status::kAskOther;
   reply.cluster = state_.identity.cluster;
@@ -421,7 +423,7 @@ std::string ClusterJoin::ask_other() const {
 
 void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  // A member that has moved, or moved back, may be needed to write its record. So what it says counts before that.
+  // Use the announced address before it is recorded, because the system range may need this member's vote to record it.
   if (known != nullptr && known->id != state_.identity.node && frame.cluster == state_.identity.cluster &&
       (known->addresses.peer != frame.addresses.peer || announced_.contains(known->id))) {
     announced_[known->id] = {known->addresses.peer, frame.addresses};
@@ -429,21 +431,23 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
   }
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign())
-    return done(ask_other());
+    return done(redirect_reply());
   if (known == nullptr && frame.level < state_.directory.level())
     return done(refusal_frame({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
     return done(refusal_frame({}, std::string(kNameClusterPort)));
   NodeRecord record = record_after(frame, state_.directory);
-  if (known != nullptr && known->encode() == record.encode()) return done(acceptance(known->id));
+  if (known != nullptr && known->encode() == record.encode()) return done(acceptance_reply(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
-  if (known == nullptr && !called_back) return call_back(frame, std::move(done));
-  if (planner_.writing()) return done(ask_other());  // one at a time: a lost reply makes no second member
+  if (known == nullptr && !called_back) return verify_joiner_address(frame, std::move(done));
+  // Joins are recorded one at a time, so that a retry cannot add the node twice.
+  if (planner_.writing()) return done(redirect_reply());
   admit(std::move(record), std::move(done));
 }
 
-// A new node at the address of a member has taken its place: that one's disk is lost.
+// Records the node in the system range. A new node at the address of an existing member replaces it, on the assumption
+// that the member has lost its disk.
 void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;
@@ -453,7 +457,7 @@ void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
     const bool is_replaced =
         replaces && other.addresses.peer == record.addresses.peer && other.membership != Membership::kLost;
     if (is_replaced) {
-      if (state_.hears(id)) return done(ask_other());
+      if (state_.hears(id)) return done(redirect_reply());
       other.membership = Membership::kLost;
       other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
           directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
@@ -472,11 +476,11 @@ void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
                  [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
                    if (!written)
                      return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
-                   (*shared)(acceptance(id));
+                   (*shared)(acceptance_reply(id));
                  });
 }
 
-std::string ClusterJoin::acceptance(NodeId node) const {
+std::string ClusterJoin::acceptance_reply(NodeId node) const {
   JoinReplyFrame accepted;
   accepted.status = JoinReplyFrame::Status::kAccepted;
   accepted.cluster = state_.identity.cluster;

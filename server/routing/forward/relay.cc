@@ -7,9 +7,10 @@
 
 namespace cairn::server {
 namespace {
-// The nodes notice the end of a node one after the other. Only later is a node that others hear one that is cut off.
+// A peer must be unreachable for this long before it is relayed to. Until then, others may only not have noticed its
+// death yet.
 constexpr Duration kCutOffAfter = kSecond;
-constexpr uint64_t kQueueMax = 64u << 20;  // bytes that wait for a node; above it nothing more is passed on to it
+constexpr uint64_t kQueueMax = 64u << 20;  // Nothing more is relayed to a node for which this many bytes are queued.
 
 struct EncodedFrame {
   std::string_view bytes;
@@ -79,13 +80,13 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 NodeId Relay::hop_to(NodeId to) const {
   if (node_.peer(to).reachable) {
     if (node_.network.ill_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
-    const NodeId detour = go_between(to, false);
+    const NodeId detour = choose_relay_node(to, false);
     return detour.value != 0 ? detour : to;
   }
   const auto since = unreached_since_.find(to);
   if (since == unreached_since_.end() || loop_.now() < since->second + kCutOffAfter) return {};
-  const NodeId quick = go_between(to, false);
-  return quick.value != 0 ? quick : go_between(to, true);
+  const NodeId quick = choose_relay_node(to, false);
+  return quick.value != 0 ? quick : choose_relay_node(to, true);
 }
 
 NodeId Relay::hop_for_notices(NodeId to) const {
@@ -94,7 +95,7 @@ NodeId Relay::hop_for_notices(NodeId to) const {
   return report != node_.liveness.end() && report->second.contact == PeerReport::Contact::kShunned ? to : NodeId{};
 }
 
-NodeId Relay::go_between(NodeId to, bool may_be_slow) const {
+NodeId Relay::choose_relay_node(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
     if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
     if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
@@ -167,8 +168,8 @@ bool Relay::understands(NodeId node, uint64_t feature) const {
          (known->second.second & feature) != 0;
 }
 
-// Another life of the peer may be of another version.
-void Relay::command_came(const PeerIdentity& from) {
+// A restarted peer may run another version.
+void Relay::forget_features_if_restarted(const PeerIdentity& from) {
   const auto known = features_.find(from.node);
   if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
 }
@@ -184,21 +185,22 @@ std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const Shared
     back_through_[relay->origin.node] = from.node;
     return relay;
   }
-  // One hop only. The sender is the origin: nobody speaks for others.
+  // Relay only frames that come straight from their origin, which limits a route to one relay.
   if (relay->origin.node == from.node) pass_on(from.node, *relay, frame);
   return std::nullopt;
 }
 
 void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
   const bool notices =
-      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);  // one way, for their order
+      // Notices always use the same channel, to stay in order.
+      frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);
   const bool large = frame.size() > kLargeFrameBytes && !notices;
   const bool answer = is_answer_frame(relay.inner.view());
   const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {
     if (notices) return;  // their receiver notices the gap
-    // Who has sent the command has to know.
+    // Tell the origin of the command that the command or its reply was dropped.
     const NodeId sender = answer ? relay.to : from, other = answer ? from : relay.to;
     return sender_.send(sender, RelayLostFrame{other}.encode());
   }
