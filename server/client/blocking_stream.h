@@ -33,8 +33,9 @@ class BlockingStream {
   size_t receive(std::span<char> space);  // Returns 0 at the end of the stream, after a failure, or after a timeout.
   void set_receive_timeout(uint64_t ms) const;
 
-  bool timed_out() const { return timed_out_; }  // Whether the last wait for bytes ended by its timeout.
-  std::string failure() const;                   // Says why TLS has failed, or is empty.
+  bool timed_out() const { return timed_out_; }        // Whether the last wait for bytes ended by its timeout.
+  const TlsStream* tls() const { return tls_.get(); }  // Null for a plain connection.
+  std::string failure() const;                         // Says why TLS has failed, or is empty.
 
  private:
   bool send_raw(std::string_view bytes) const;

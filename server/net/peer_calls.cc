@@ -41,7 +41,7 @@ struct PeerTransport::Call {
   bool failed(const ErrorCodeT& error) {
     if (!error) return false;
     if (on_trial && !socket.failure().empty()) {
-      peer_expired = socket.tls()->peer_expired();
+      peer_expired = socket.tls()->fault() == TlsFault::kExpired;
       finish(socket.failure());
       return true;
     }

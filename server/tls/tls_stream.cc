@@ -15,29 +15,33 @@ namespace {
 // Reading can make output too: answers to a side that asks for new handshakes again and again, and takes none.
 constexpr size_t kUnaskedOutputMax = 64 * 1024;
 
-std::string verification_fault(int error, X509& certificate) {
+std::string verification_fault(int error, X509& certificate, TlsFault& fault) {
   const CertificateFacts facts = facts_of(certificate);
   const std::string whose = fmt::format("its certificate ({})", facts.subject);
   switch (error) {
-    case X509_V_ERR_CERT_HAS_EXPIRED: return fmt::format("{} has expired on {}", whose, utc_text(facts.ends));
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+      fault = TlsFault::kExpired;
+      return fmt::format("{} has expired on {}", whose, utc_text(facts.ends));
     case X509_V_ERR_CERT_NOT_YET_VALID: return fmt::format("{} is not valid before {}", whose, utc_text(facts.begins));
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN: return fmt::format("{} {}, {}", whose, kForeignAuthority, facts.issuer);
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+      fault = TlsFault::kUnknownAuthority;
+      return fmt::format("{} is from an unknown CA, {}", whose, facts.issuer);
     case X509_V_ERR_INVALID_PURPOSE: return whose + " is made for the other side of a connection";
     default: return fmt::format("{} is not valid: {}", whose, X509_verify_cert_error_string(error));
   }
 }
 
-std::string protocol_fault() {
+std::string protocol_fault(TlsFault& fault) {
   const int reason = ERR_GET_REASON(ERR_peek_error());
   const std::string text = openssl_reason();
   switch (reason) {
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE: return "it has shown no certificate";
     case SSL_R_WRONG_VERSION_NUMBER:
-    case SSL_R_HTTP_REQUEST: return std::string(kSpeaksNoTls);
+    case SSL_R_HTTP_REQUEST: fault = TlsFault::kNotTls; return "it does not speak TLS";
     case SSL_R_UNSUPPORTED_PROTOCOL:
     case SSL_R_VERSION_TOO_LOW: return "its version of TLS is too old";
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA: return "it does not know the CA of the certificate here";
@@ -101,9 +105,7 @@ struct TlsStream::Callbacks {
     X509* certificate = X509_STORE_CTX_get_current_cert(check);
     if (certificate == nullptr) return 0;
     if (good == 0) {
-      const int error = X509_STORE_CTX_get_error(check);
-      stream.peer_expired_ = error == X509_V_ERR_CERT_HAS_EXPIRED;
-      stream.failure_ = verification_fault(error, *certificate);
+      stream.failure_ = verification_fault(X509_STORE_CTX_get_error(check), *certificate, stream.fault_);
       return 0;
     }
     if (X509_STORE_CTX_get_error_depth(check) > 0) return 1;
@@ -170,7 +172,8 @@ void TlsStream::stopped(int result) {
     return;
   }
   state_ = State::kFailed;
-  if (failure_.empty()) failure_ = error == SSL_ERROR_ZERO_RETURN ? "it has given the handshake up" : protocol_fault();
+  if (failure_.empty())
+    failure_ = error == SSL_ERROR_ZERO_RETURN ? "it has given the handshake up" : protocol_fault(fault_);
   ERR_clear_error();
 }
 
@@ -200,7 +203,7 @@ void TlsStream::write(std::string_view bytes) {
     return;
   }
   state_ = State::kFailed;
-  failure_ = protocol_fault();
+  failure_ = protocol_fault(fault_);
 }
 
 void TlsStream::close() {

@@ -18,9 +18,8 @@ class TlsContext;
 inline constexpr char kTlsFirstByte = 0x16;  // The first byte that a TLS client sends.
 inline constexpr size_t kTlsRecordBytes = 16 * 1024;
 
-// The text of a failed handshake contains one of these if that is its cause.
-inline constexpr std::string_view kForeignAuthority = "is from an unknown CA";
-inline constexpr std::string_view kSpeaksNoTls = "it does not speak TLS";
+// What is wrong with the other side of a failed handshake, as far as callers act on it.
+enum class TlsFault : uint8_t { kOther, kExpired, kUnknownAuthority, kNotTls };
 
 // Thread safety: one thread at a time.
 class TlsStream {
@@ -43,8 +42,7 @@ class TlsStream {
 
   State state() const { return state_; }
   const std::string& failure() const { return failure_; }  // A message about the other side: "its certificate ..."
-  // Whether the handshake has failed because a certificate of the other side has expired.
-  bool peer_expired() const { return peer_expired_; }
+  TlsFault fault() const { return fault_; }
 
   void feed(std::string_view bytes);   // Adds bytes received from the network.
   void shake();                        // Advances the handshake as far as the input allows. CPU-intensive.
@@ -76,7 +74,7 @@ class TlsStream {
   size_t taken_ = 0, sent_ = 0;  // The bytes already consumed of `input_` and of `output_`.
   size_t written_ = 0;
   std::string failure_;
-  bool peer_expired_ = false;
+  TlsFault fault_ = TlsFault::kOther;
 };
 
 }  // namespace cairn::server

@@ -81,9 +81,9 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   if (answer.failure == Failure::kNoConnection)
     return error(ErrorCode::kUnavailable, "no answer. Another node may know more: name its admin address");
   if (answer.failure == Failure::kTls) {
-    const char* advice = answer.body.contains(kForeignAuthority) ? ". Name its CA with --cacert"
-                         : answer.body.contains(kSpeaksNoTls)    ? ". Its admin.tls may be off: write http://"
-                                                                 : "";
+    const char* advice = answer.tls_fault == TlsFault::kUnknownAuthority ? ". Name its CA with --cacert"
+                         : answer.tls_fault == TlsFault::kNotTls         ? ". Its admin.tls may be off: write http://"
+                                                                         : "";
     return error(ErrorCode::kUnsupported, answer.body + advice);
   }
   const HttpAnswer again = answer.timed_out ? answer : http_call({call.address, "GET", "/livez"});

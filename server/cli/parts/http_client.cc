@@ -117,6 +117,7 @@ HttpAnswer http_call(const HttpCall& call) {
   answer.timed_out = stream.timed_out();
   if (answer.status == 0 && (!stream.failure().empty() || (!open && !answer.timed_out))) {
     answer.failure = HttpAnswer::Failure::kTls;
+    if (stream.tls() != nullptr) answer.tls_fault = stream.tls()->fault();
     answer.body = stream.failure().empty() ? "it hung up in the handshake of TLS" : stream.failure();
   }
   return answer;

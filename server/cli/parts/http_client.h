@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "server/tls/tls_stream.h"
+
 namespace cairn::server {
 
 class TlsContext;
@@ -35,6 +37,7 @@ struct HttpAnswer {
   std::string head;        // The fields of the header, each as "\r\nname: value" with the name in lower case.
   std::string body;        // After kNotHttp this is what came instead, and after kTls the reason.
   bool timed_out = false;  // After kSilent, this says that the connection was still open.
+  TlsFault tls_fault = TlsFault::kOther;  // The cause of kTls.
 
   std::string field(std::string_view name) const;  // `name` is in lower case. Empty: the header has no such field.
 };

@@ -159,7 +159,7 @@ std::string Cluster::unrest() {
   for (const auto& machine : machines_) {
     if (std::string why; !machine->node()->cluster_ready(&why)) return machine->address() + ": " + why;
   }
-  if (!caught_up(server::kSystemRange)) return "the replicas of group 0 differ";
+  if (!caught_up(server::kSystemRange)) return "the replicas of the system range differ";
   for (const auto& [id, row] : directory().ranges()) {
     if (!caught_up(id)) return fmt::format("the replicas of range {} differ", id.value);
     if (!consensus::is_convergent(row.keyspace_id) && leader_of(id) != machine_of(directory().owner(id)))

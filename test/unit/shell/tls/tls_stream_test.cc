@@ -111,7 +111,7 @@ TEST_CASE("a bad certificate of the other side is refused with its reason") {
   for (const auto& [files, reason] : cases) {
     const StreamPair pair(good, context_of(files), {"db1"});
     CHECK_THAT(pair.server->failure(), Contains(reason));
-    CHECK(pair.server->peer_expired() == std::string_view(reason).contains("expired"));
+    CHECK((pair.server->fault() == TlsFault::kExpired) == std::string_view(reason).contains("expired"));
     CHECK((pair.server->state() == State::kFailed && pair.client->state() == State::kFailed));
   }
   const auto anonymous = context_of({{}, {}, authority.bundle});
