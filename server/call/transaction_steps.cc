@@ -118,9 +118,9 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
   return complete ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
-std::string row_of(std::string_view id) { return std::string(kTransactionRows).append(id); }
+std::string transaction_row_key(std::string_view id) { return std::string(kTransactionRows).append(id); }
 
-void carry_out(const PrepareRequest& share, RowView& rows) {
+void apply_prepared_writes(const PrepareRequest& share, RowView& rows) {
   storage::BatchReader reader(share.effects);
   for (storage::Op op{}; reader.next(op);) {
     if (op.kind == storage::OpKind::kPut) rows.put(op.key, op.value);
@@ -132,35 +132,35 @@ void carry_out(const PrepareRequest& share, RowView& rows) {
   }
 }
 
-EvalStatus take_share(EvalContext& ctx, Argv argv) {
+EvalStatus prepare_or_commit_writes(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
   const auto share = PrepareRequest::decode(step.body);
   if (!share) return fail(ctx, kMalformedStep);
   if (!share->decides) {
-    ctx.rows.put(row_of(step.id), step.body);
+    ctx.rows.put(transaction_row_key(step.id), step.body);
     return answer_ok(ctx);
   }
-  carry_out(*share, ctx.rows);
+  apply_prepared_writes(*share, ctx.rows);
   if (!share->others.empty())
-    ctx.rows.put(row_of(step.id),
+    ctx.rows.put(transaction_row_key(step.id),
                  PrepareRequest{.decides = true, .keys = share->keys, .others = share->others}.encode());
   return answer_ok(ctx);
 }
 
 EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
-  const std::string row_key = row_of(step.id);
+  const std::string row_key = transaction_row_key(step.id);
   if (Decoder(step.body).u8() != 0) {
     const RowResult row = ctx.rows.get(row_key);
     if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
-    if (const auto share = PrepareRequest::decode(row.value)) carry_out(*share, ctx.rows);
+    if (const auto share = PrepareRequest::decode(row.value)) apply_prepared_writes(*share, ctx.rows);
   }
   ctx.rows.remove(row_key);
   return answer_ok(ctx);
 }
 
 EvalStatus forget_decisions(EvalContext& ctx, Argv argv) {
-  for (const std::string_view id : TransactionStep::of(argv).keys) ctx.rows.remove(row_of(id));
+  for (const std::string_view id : TransactionStep::of(argv).keys) ctx.rows.remove(transaction_row_key(id));
   return answer_ok(ctx);
 }
 
@@ -298,8 +298,8 @@ const CommandSpec kTryStep = step_spec("\x01TRYLOCK", StepKind::kLock, kReadOnly
 const CommandSpec kRowsStep = step_spec("\x01ROWS", StepKind::kRead, kReadOnly, &read_rows);
 const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kReadOnly, &touch_no_rows);
 const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &touch_no_rows);
-const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &take_share);
-const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &take_share);
+const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &prepare_or_commit_writes);
+const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &prepare_or_commit_writes);
 const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
 const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &touch_no_rows);
 const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &forget_decisions);

@@ -49,7 +49,7 @@ std::vector<std::string> hosts_of(const CliInput& input) {
   return input.has("host") ? input.given.at("host") : std::vector<std::string>();
 }
 
-Result<void> tell_written(const Written& written) {
+Result<void> print_written_files(const Written& written) {
   for (size_t i = 0; i + 1 < written.size(); i += 2) {
     CAIRN_TRY(const PemFile file, read_pem_file(written[i]));
     CAIRN_TRY(const auto certificates, certificates_in(file));
@@ -72,14 +72,14 @@ std::function<Result<void>(const CliInput&)> creating(int64_t usual_lifetime, Cr
   return [usual_lifetime, create = std::move(create)](const CliInput& input) -> Result<void> {
     CAIRN_TRY(const int64_t lifetime, lifetime_of(input, usual_lifetime));
     CAIRN_TRY(const Written written, create(input, folder_of(input), lifetime));
-    return tell_written(written);
+    return print_written_files(written);
   };
 }
 
 // ---- cert list ----
 
 // What a node or a client would say of it. Whoever may not read a key still learns the rest.
-Result<void> check_pair(const Path& certificate, int64_t now) {
+Result<void> check_certificate_and_key(const Path& certificate, int64_t now) {
   const Path key = Path(certificate).replace_extension(".key"), bundle = certificate.parent_path() / kBundleFile;
   if (certificate == bundle || ::access(key.c_str(), R_OK) != 0) return {};
   CAIRN_TRY(TlsFileSet files, read_tls_files({certificate, key, bundle}));
@@ -97,7 +97,7 @@ Result<void> add_certificate_rows(const Path& path, int64_t now, TextRows& rows)
                     facts.ends <= now ? "expired" : std::to_string((facts.ends - now) / CertsFolder::kDay),
                     facts.names.empty() ? "-" : fmt::format("{}", fmt::join(facts.names, ", "))});
   }
-  return check_pair(path, now);
+  return check_certificate_and_key(path, now);
 }
 
 Result<void> list_certificates(const CliInput& input) {
@@ -138,7 +138,7 @@ Result<void> check_hosts(const Path& certificate, const std::vector<std::string>
 }
 
 // The service has to read the key. It runs as the owner of its data, or, before it has any, of its configuration.
-Result<void> give_to_service(const Path& dir, const std::string& data_dir, const Path& file) {
+Result<void> chown_to_service_account(const Path& dir, const std::string& data_dir, const Path& file) {
   struct stat data {};
   if (::geteuid() != 0) return {};
   if (::stat(data_dir.c_str(), &data) != 0 && (::stat(file.c_str(), &data) != 0 || data.st_uid == 0)) {
@@ -180,10 +180,10 @@ Result<void> enable_tls(const CliInput& input) {
 
   CAIRN_TRY(const int64_t lifetime, lifetime_of(input, CertsFolder::kLifetime));
   CAIRN_TRY(const Written written, folder.complete(std::move(hosts), lifetime));
-  CAIRN_TRY_VOID(tell_written(written));
-  CAIRN_TRY_VOID(check_pair(folder.dir / kNodeCertificateFile, folder.now));
+  CAIRN_TRY_VOID(print_written_files(written));
+  CAIRN_TRY_VOID(check_certificate_and_key(folder.dir / kNodeCertificateFile, folder.now));
   CAIRN_TRY_VOID(check_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
-  CAIRN_TRY_VOID(give_to_service(folder.dir, config.data_dir, file));
+  CAIRN_TRY_VOID(chown_to_service_account(folder.dir, config.data_dir, file));
   CAIRN_TRY_VOID(LiveConfig(std::move(config), request, {}).rewrite());
   fmt::print("{}\n", terminal_text(fmt::format("{} has TLS now, from the next start on. Clients need {}", file.string(),
                                                (Path(dir) / kBundleFile).string())));

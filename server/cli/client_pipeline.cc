@@ -16,7 +16,7 @@ constexpr size_t kWindowRequests = 8192, kWindowBytes = size_t{8} << 20;
 constexpr size_t kBatchBytes = size_t{64} << 10;
 constexpr uint64_t kSilenceMaxS = 20;
 
-size_t weight_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
+size_t window_bytes_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
 }  // namespace
 
 Result<void> ClientPipeline::open() {
@@ -56,7 +56,7 @@ Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) 
     database_ = database;
     connection_.reset();  // A new connection selects it before anything else is sent.
   }
-  open_bytes_ += weight_of(request);
+  open_bytes_ += window_bytes_of(request);
   if (connection_) unsent_ += request.bytes;
   (connection_ ? open_ : again_).push_back(std::move(request));
   if (unsent_.size() >= kBatchBytes) flush();
@@ -85,11 +85,11 @@ void ClientPipeline::abandon() {
 
 void ClientPipeline::flush() {
   if (unsent_.empty()) return;
-  if (const Result<void> sent = connection_->send(unsent_); !sent) lose(sent.error().message);
+  if (const Result<void> sent = connection_->send(unsent_); !sent) drop_connection_and_requeue(sent.error().message);
   unsent_.clear();
 }
 
-void ClientPipeline::lose(std::string why) {
+void ClientPipeline::drop_connection_and_requeue(std::string why) {
   trouble_ = std::move(why);
   connection_.reset();
   address_ = (address_ + 1) % access_.addresses.size();
@@ -107,7 +107,7 @@ Result<void> ClientPipeline::take_reply() {
   const auto reply = connection_->receive(open_.front().commands);
   if (!reply && reply.error().code != ErrorCode::kUnavailable) return reply.error();
   if (!reply) {
-    lose(reply.error().message);
+    drop_connection_and_requeue(reply.error().message);
     return {};
   }
   transfer::Request request = std::move(open_.front());
@@ -126,7 +126,7 @@ Result<void> ClientPipeline::take_reply() {
                                 "it wants a password. Give it in CAIRN_PASSWORD or with --password-file");
   failed_tries_ = 0;
   trouble_ = again_.empty() ? "" : trouble_;
-  open_bytes_ -= weight_of(request);
+  open_bytes_ -= window_bytes_of(request);
   return request.done(*reply, request.repeated);
 }
 
@@ -139,7 +139,7 @@ Result<void> ClientPipeline::recover() {
   }
   if (const Result<void> connected = connection_ ? Result<void>() : connect(); !connected) {
     if (connected.error().code != ErrorCode::kUnavailable) return connected;
-    lose(connected.error().message);
+    drop_connection_and_requeue(connected.error().message);
     return {};
   }
   open_.swap(again_);

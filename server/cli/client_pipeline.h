@@ -37,7 +37,7 @@ class ClientPipeline final : public transfer::Target {
   Result<void> drain(size_t share);  // Takes replies until at most `share` halves of the window are in flight.
   Result<void> take_reply();
   Result<void> recover();
-  void lose(std::string why);
+  void drop_connection_and_requeue(std::string why);
   void flush();
 
   const ClientAccess access_;

@@ -29,19 +29,19 @@ class NewFile {
   ~NewFile() {
     if (fd_ < 0) return;
     ::close(fd_);
-    ::unlink(unfinished().c_str());
+    ::unlink(partial_file_path().c_str());
   }
 
   Result<void> open() {
     struct stat found = {};
     if (path_.empty() || (::lstat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode)))
       return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no plain file, so it is not replaced", path_)};
-    unfinished() = path_ + ".part-XXXXXX";
-    fd_ = ::mkostemp(unfinished().data(), O_CLOEXEC);
+    partial_file_path() = path_ + ".part-XXXXXX";
+    fd_ = ::mkostemp(partial_file_path().data(), O_CLOEXEC);
     if (fd_ < 0) return failure();
     std::signal(SIGXFSZ, SIG_IGN);
     for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGPIPE}) {
-      if (std::signal(number, remove_and_end) == SIG_IGN) std::signal(number, SIG_IGN);
+      if (std::signal(number, remove_file_and_reraise) == SIG_IGN) std::signal(number, SIG_IGN);
     }
     return {};
   }
@@ -59,7 +59,7 @@ class NewFile {
   }
 
   Result<void> finish() {
-    if (::fsync(fd_) != 0 || ::rename(unfinished().c_str(), path_.c_str()) != 0) return failure();
+    if (::fsync(fd_) != 0 || ::rename(partial_file_path().c_str(), path_.c_str()) != 0) return failure();
     ::close(std::exchange(fd_, -1));
     const int folder = ::open((path_.substr(0, path_.rfind('/') + 1) + ".").c_str(), O_RDONLY | O_CLOEXEC);
     if (folder < 0) return {};  // It may be written to, but not read.
@@ -71,12 +71,12 @@ class NewFile {
   uint64_t bytes() const { return bytes_; }
 
  private:
-  static std::string& unfinished() {
+  static std::string& partial_file_path() {
     static std::string name;
     return name;
   }
-  static void remove_and_end(int caught) {
-    ::unlink(unfinished().c_str());
+  static void remove_file_and_reraise(int caught) {
+    ::unlink(partial_file_path().c_str());
     std::signal(caught, SIG_DFL);
     std::raise(caught);
   }

@@ -58,7 +58,7 @@ Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
 
 // Returns the answers that have ended the wait, because later ones may meet the next change. None: the cluster was not
 // well in time, or nobody has asked to wait.
-std::optional<ClusterAnswers> wait_until_well(const OperatorCall& call) {
+std::optional<ClusterAnswers> wait_until_healthy(const OperatorCall& call) {
   std::optional<ClusterAnswers> well;
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
     const Result<json> cluster = call.client.get("/v1/cluster");
@@ -81,7 +81,7 @@ Result<bool> show_status(const CliInput& input) {
   client.timeout_s = kStatusTimeout;
   const OperatorCall call{input, client};
   try {
-    std::optional<ClusterAnswers> well = wait_until_well(call);
+    std::optional<ClusterAnswers> well = wait_until_healthy(call);
     CAIRN_TRY(const ClusterAnswers answers, well ? Result<ClusterAnswers>(std::move(*well)) : ask_for_status(client));
     call.show({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
               [&](const json&) { return status_page(answers); });

@@ -38,7 +38,7 @@ std::map<uint64_t, NodeWork> work_of_nodes(const json& ranges) {
 }
 
 // Which node may fail next.
-std::string next_failure(const json& cluster) {
+std::string fault_tolerance_text(const json& cluster) {
   const json& copies = cluster.at("copies");
   const auto leaderless = copies.at("leaderless").get<uint64_t>();
   const auto refusing = copies.at("refusing_writes").get<uint64_t>();
@@ -116,7 +116,7 @@ bool is_well(const ClusterAnswers& answers) { return answers.cluster.at("status"
 
 std::string status_page(const ClusterAnswers& answers) {
   const json& cluster = answers.cluster;
-  std::string text = fmt::format("{}: {}\n", plain(cluster.at("status")), next_failure(cluster));
+  std::string text = fmt::format("{}: {}\n", plain(cluster.at("status")), fault_tolerance_text(cluster));
   text +=
       fmt::format("{} of {} reachable, {}, cluster {}{}\n\n", cluster.at("nodes").at("reachable").get<uint64_t>(),
                   count_text(cluster.at("nodes").at("total").get<uint64_t>(), "node"),

@@ -35,7 +35,7 @@ constexpr std::string_view kGoOnAsBefore = "The import is incomplete. To finish 
 constexpr std::string_view kGoOnFollowing =
     "Keyspaces that follow the import stay read-only. The same command resumes it; `cairnd import --abort` cancels it";
 
-Error misuse(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
+Error transfer_usage_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
 std::optional<uint64_t> count_of(std::string_view text) {
   int64_t number = -1;
@@ -51,15 +51,16 @@ Result<transfer::Choices> choices_of(const CliInput& input, const transfer::Targ
   for (const std::string& rule : input.has("--db") ? input.given.at("--db") : std::vector<std::string>()) {
     const size_t equals = rule.find('=');
     const auto from = count_of(rule.substr(0, equals));
-    if (!from || equals == std::string::npos) return misuse(fmt::format("--db takes NUMBER=KEYSPACE, not '{}'", rule));
+    if (!from || equals == std::string::npos)
+      return transfer_usage_error(fmt::format("--db takes NUMBER=KEYSPACE, not '{}'", rule));
     const std::string name = rule.substr(equals + 1);
     auto to = count_of(name);
     for (const auto& [number, keyspace] : facts.keyspaces) to = keyspace.name == name ? number : to;
     if (!to)
-      return misuse(
+      return transfer_usage_error(
           fmt::format("--db: the cluster shows no keyspace '{}'. `cairnd keyspace list` has names and numbers", name));
     if (!choices.databases.emplace(*from, *to).second)
-      return misuse(fmt::format("--db names database {} twice", *from));
+      return transfer_usage_error(fmt::format("--db names database {} twice", *from));
   }
   return choices;
 }
@@ -76,7 +77,7 @@ class Transfer {
     if (!input.has("--left-out")) return {};
     list_path_ = input.text("--left-out");
     list_.open(list_path_);
-    return list_ ? Result<void>() : misuse(transfer::file_error(list_path_).message);
+    return list_ ? Result<void>() : transfer_usage_error(transfer::file_error(list_path_).message);
   }
 
   // Names the keys that are left out, and returns the words that count them in a last line.
@@ -130,13 +131,13 @@ class Transfer {
   std::ofstream list_;
 };
 
-Error advised(Error error, std::string_view advice) {
+Error error_with_advice(Error error, std::string_view advice) {
   error.message += fmt::format("{} {}", error.message.ends_with('.') ? "" : ".", advice);
   return error;
 }
 
 // The same file has the same name, so a second run finds the first.
-Result<transfer::ImportProgress> following_of_file(Transfer& job) {
+Result<transfer::ImportProgress> open_file_import(Transfer& job) {
   std::string facts =
       fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.piece_bytes());
   for (const auto& [from, to] : job.plan.databases) facts += fmt::format(" {}={}", from, to);
@@ -156,13 +157,13 @@ Result<void> replay_file(Transfer& job, transfer::ImportProgress& following, tra
 }
 
 Result<int> import_commands(const CliInput& input, Transfer& job) {
-  auto following = following_of_file(job);
-  if (!following) return advised(following.error(), "Nothing was written");
+  auto following = open_file_import(job);
+  if (!following) return error_with_advice(following.error(), "Nothing was written");
   transfer::LeftOutKeys left_out = job.plan.left_out_keys;
   if (!input.has("--dry-run")) {
     const SigintMessage notice(kGoOnFollowing);
     if (const Result<void> done = replay_file(job, *following, left_out); !done)
-      return advised(done.error(), kGoOnFollowing);
+      return error_with_advice(done.error(), kGoOnFollowing);
   }
   const uint64_t keys = job.plan.keys + job.plan.due;
   fmt::print("{} {}{}{}\n", input.has("--dry-run") ? "dry run: would import" : "imported",
@@ -173,7 +174,7 @@ Result<int> import_commands(const CliInput& input, Transfer& job) {
 
 Result<int> follow_source(const CliInput& input, Transfer& job) {
   const auto pause_s = count_of(input.text("--pause", "300"));
-  if (!pause_s || *pause_s > 86'400) return misuse("--pause takes 0 to 86400 seconds");
+  if (!pause_s || *pause_s > 86'400) return transfer_usage_error("--pause takes 0 to 86400 seconds");
   const bool terminal = ::isatty(STDERR_FILENO) != 0;
   const auto show = [&job, terminal, next = Instant{0}](transfer::Lag lag) mutable {
     if (job.clock.now() < next) return;
@@ -187,7 +188,7 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
   const SigintMessage notice(kGoOnFollowing, [&pause] { return pause.abandon(); });
   const auto done = transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
   ProgressBar::erase();
-  if (!done) return advised(done.error(), kGoOnFollowing);
+  if (!done) return error_with_advice(done.error(), kGoOnFollowing);
   fmt::print("switched: the cluster has all writes of the source, and takes those of your applications{}\n",
              job.report_left_out(*done));
   return kExitClean;
@@ -228,10 +229,10 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
                             : choice == "skip" ? Existing::kSkip
                                                : Existing::kReplace;
   if (const Result<void> checked = check_file(job, existing); !checked)
-    return advised(checked.error(), "Nothing was written");
+    return error_with_advice(checked.error(), "Nothing was written");
   if (job.plan.commands != 0) return import_commands(input, job);
   if (const Result<void> checked = transfer::check_no_eviction(job.target, job.plan); !checked)
-    return advised(checked.error(), "Nothing was written");
+    return error_with_advice(checked.error(), "Nothing was written");
   const auto tell = [&](std::string_view verb, uint64_t keys, uint64_t due, uint64_t kept) {
     const size_t libraries = job.plan.libraries.size();
     fmt::print("{} {}{}{}{}{}\n", verb, count_text(keys, "key"),
@@ -249,7 +250,7 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
                              fmt::format("import-{:x}{:x}{:x}", chance(), chance(), chance()));
   Result<void> done = sink.load_code();
   if (done) done = job.pass("importing", sink);
-  if (!done) return advised(done.error(), advice);
+  if (!done) return error_with_advice(done.error(), advice);
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 
@@ -271,7 +272,7 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   }
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0)
-    return misuse(
+    return transfer_usage_error(
         "an append-only file has commands, and only a server can compute their result. Start Redis on a copy "
         "of it, and compare with --from");
   if (job.plan.databases.empty()) job.plan.databases[0] = 0;
@@ -288,9 +289,10 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
 
 Result<void> check_options(const CliInput& input) {
   if (int{input.has("file")} + int{input.has("--from")} + int{input.has("--abort")} != 1)
-    return misuse("name one source: a file, or --from");
+    return transfer_usage_error("name one source: a file, or --from");
   const auto needs = [&](std::string_view option, bool good, std::string_view what) -> Result<void> {
-    return good || !input.has(option) ? Result<void>() : misuse(fmt::format("{} goes with {}", option, what));
+    return good || !input.has(option) ? Result<void>()
+                                      : transfer_usage_error(fmt::format("{} goes with {}", option, what));
   };
   const bool follows = input.has("--from") && !input.has("--scan");
   for (const CliArgument& option : source_options()) CAIRN_TRY_VOID(needs(option.name, input.has("--from"), "--from"));
@@ -339,9 +341,10 @@ Result<ClientAccess> client_access_of(const CliInput& input, std::string_view op
   const std::string list = input.text(option);
   for (const auto part : std::views::split(list, ',')) access.addresses.emplace_back(std::string_view(part));
   if (list.empty() || list.contains('/') || !std::ranges::all_of(access.addresses, config::is_address))
-    return misuse(fmt::format("{} takes HOST:PORT, or several of them with commas", option));
+    return transfer_usage_error(fmt::format("{} takes HOST:PORT, or several of them with commas", option));
   access.patience_s = count_of(input.text("--timeout", "60")).value_or(0);
-  if (access.patience_s == 0 || access.patience_s > 86'400) return misuse("--timeout takes 1 to 86400 seconds");
+  if (access.patience_s == 0 || access.patience_s > 86'400)
+    return transfer_usage_error("--timeout takes 1 to 86400 seconds");
   if (input.has("--tls") || input.has("--cacert") || input.has("--cert") || input.has("--key")) {
     CAIRN_TRY(access.tls, tls_of_options(input));
   }

@@ -35,7 +35,7 @@ int call_erased_work(lua_State* state) {
 }
 
 // Calls the function below the arguments. Its result or its error takes their place. Returns Lua's status.
-int call_described(lua_State* state, int arguments) {
+int call_with_error_handler(lua_State* state, int arguments) {
   const int handler = lua_gettop(state) - arguments;
   push_slot(state, kErrorHandlerSlot);
   lua_insert(state, handler);
@@ -70,7 +70,7 @@ std::optional<int> callback_number(const std::vector<Function>& functions, std::
   return static_cast<int>(found - functions.begin()) + 1;
 }
 
-Error refusal_with_top(lua_State* state, std::string_view context) {
+Error error_from_stack_top(lua_State* state, std::string_view context) {
   return refusal(std::string(context).append(until_nul(text_at(state, -1))));
 }
 }  // namespace
@@ -103,24 +103,24 @@ void Interpreter::enter(Scope scope) {
 
 Result<void> Interpreter::load_script(std::string_view text) {
   if (compile(state_, without_shebang(text), "@user_script")) return {};
-  return refusal_with_top(state_, "Error compiling script (new function): ");
+  return error_from_stack_top(state_, "Error compiling script (new function): ");
 }
 
 Result<Library> Interpreter::load_library(std::string_view text) {
   Library library;
   if (!compile(state_, without_shebang(text), "@user_function")) {
-    return refusal_with_top(state_, "Error compiling function: ");
+    return error_from_stack_top(state_, "Error compiling function: ");
   }
   lua_newtable(state_);
   pop_to_slot(state_, kCallbacksSlot);
   enter(Scope::kLoading);
   run_state.loading = &library;
-  const int status = call_described(state_, 0);
+  const int status = call_with_error_handler(state_, 0);
   run_state.loading = nullptr;
   pass_on_halt(status);
   if (status != 0) {
     if (lua_istable(state_, -1)) push_raw_field(state_, lua_gettop(state_), "err");
-    return refusal_with_top(state_, "Error registering functions: ");
+    return error_from_stack_top(state_, "Error registering functions: ");
   }
   if (library.functions.empty()) return refusal("No functions registered");
   lua_pop(state_, 1);
@@ -184,7 +184,7 @@ void Interpreter::run(const Program& program, Words keys, Words arguments, RespW
     push_words(state_, keys);
     push_words(state_, arguments);
   }
-  const int status = call_described(state_, is_script ? 0 : 2);
+  const int status = call_with_error_handler(state_, is_script ? 0 : 2);
   if (meter.halt != Halt::kNone) return;  // throwing once more would double what a stop costs
   pass_on_halt(status);
   status == 0 ? write_result(state_, reply) : write_failure(state_, is_script ? program.sha : program.function, reply);

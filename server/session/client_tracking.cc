@@ -181,7 +181,7 @@ void ClientTracking::take(const Notice& notice) {
 }
 
 // With NOLOOP a connection may cache what it has written.
-bool ClientTracking::is_spared(uint64_t session, const Change& change) const {
+bool ClientTracking::skips_invalidation(uint64_t session, const Change& change) const {
   return is_writer(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
 }
 
@@ -195,7 +195,7 @@ void ClientTracking::changed(const Change& change) {
     if (keys.empty()) continue;
     for (const uint64_t id : sessions) {
       Session* session = hub_.find(id);
-      if (session == nullptr || is_spared(id, change)) continue;
+      if (session == nullptr || skips_invalidation(id, change)) continue;
       if (const auto named = readable(*session, keys, kept)) invalidate(*session, *named, true);
     }
   }
@@ -255,7 +255,7 @@ void ClientTracking::tell_readers(const std::string& key, const Change& change) 
     Session* session = hub_.find(id);
     const Mode* mode = find(id);
     if (session == nullptr || mode == nullptr || mode->broadcast) return true;
-    if (is_spared(id, change)) return false;
+    if (skips_invalidation(id, change)) return false;
     const bool reading = session->pushes().owes_reply(sequence);
     const std::string_view keys[] = {key};
     invalidate(*session, keys, reading);

@@ -86,7 +86,7 @@ class ClientTracking {
   using Keys = std::span<const std::string_view>;  // An empty span stands for all keys.
   using Readers = std::map<uint64_t, uint64_t>;    // Maps a connection to the sequence of its last read of a key.
 
-  bool is_spared(uint64_t session, const Change& change) const;
+  bool skips_invalidation(uint64_t session, const Change& change) const;
   void tell_readers(const std::string& key, const Change& change);
   void tell_reading_writer(Session& session, const std::string& key);
   void all_changed();

@@ -41,7 +41,7 @@ void PipelinePrefetcher::prepare(PreparedRun& run) {
   }
   run.count_ = count;
   seen_ = input_.consumed() + all.size() - rest.size();
-  if (count > 1 && by_slot) name_rows(std::span(run.commands_).first(count));
+  if (count > 1 && by_slot) prefetch_rows_of(std::span(run.commands_).first(count));
 }
 
 // The look ends at the first command of another kind, which may change what later ones mean or make them wait.
@@ -62,7 +62,7 @@ bool PipelinePrefetcher::read_blocks_ahead() {
   return awaits_blocks_ = sink_.await_blocks(client_.id);
 }
 
-void PipelinePrefetcher::name_rows(std::span<const PreparedRun::Command> commands) {
+void PipelinePrefetcher::prefetch_rows_of(std::span<const PreparedRun::Command> commands) {
   std::array<std::string_view, PreparedRun::kCommandsMax> keys;
   std::array<uint16_t, PreparedRun::kCommandsMax> slots{};
   size_t count = 0;

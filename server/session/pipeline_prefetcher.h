@@ -63,7 +63,7 @@ class PipelinePrefetcher {
 
  private:
   bool read_blocks_ahead();
-  void name_rows(std::span<const PreparedRun::Command> commands);
+  void prefetch_rows_of(std::span<const PreparedRun::Command> commands);
 
   const InputBuffer& input_;
   const KeyLocator& places_;

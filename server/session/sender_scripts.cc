@@ -90,7 +90,7 @@ Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client
 }
 
 // Returns the words in a form that every queue on their way keeps without a copy of the text. Null: that would not pay.
-std::shared_ptr<LongCommand> sharing_text(Argv words, const SharedBytes* text) {
+std::shared_ptr<LongCommand> command_with_shared_text(Argv words, const SharedBytes* text) {
   constexpr size_t kSharedBytesMin = 2048;
   if (text == nullptr || text->size() < kSharedBytesMin) return nullptr;
   const size_t other_bytes = bytes_of(words) - text->size();
@@ -126,7 +126,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
   const CommandSpec& carrier = *resolved->carrier;
-  const std::shared_ptr<LongCommand> shared = sharing_text(resolved_words, resolved->shared_text);
+  const std::shared_ptr<LongCommand> shared = command_with_shared_text(resolved_words, resolved->shared_text);
   if (shared) hub_.long_command = shared;
   const Argv words = shared ? shared->argv() : resolved_words;
   if (sole) return send(carrier, words, of_sole_range, account);

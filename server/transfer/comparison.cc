@@ -346,7 +346,7 @@ void Comparison::compare_groups(const Piece& piece) {
   }
 }
 
-Result<void> Comparison::find_strangers(uint64_t database, uint64_t named_by) {
+Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by) {
   std::string cursor = "0";
   do {
     CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
@@ -364,8 +364,8 @@ Result<void> Comparison::finish() {
   CAIRN_TRY_VOID(expect_left_out_keys_absent());
   CAIRN_TRY_VOID(target_.wait());
   std::ranges::sort(seen_);
-  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database, database));
-  for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(find_strangers(holder, database));
+  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(report_extra_keys(database, database));
+  for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(report_extra_keys(holder, database));
   if (plan_.libraries.empty()) return {};
   CAIRN_TRY(auto present, libraries_of(target_));
   for (const auto& [name, text] : plan_.libraries) {

@@ -47,7 +47,7 @@ class Comparison final : public Sink {
   void compare_filter(const Piece& last);
   // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
   // them; it differs from `database` under a prefix rule.
-  Result<void> find_strangers(uint64_t database, uint64_t named_by);
+  Result<void> report_extra_keys(uint64_t database, uint64_t named_by);
 
   // The key that is being compared.
   struct Subject {

@@ -72,12 +72,12 @@ class RdbReader {
   }
 
  private:
-  bool pass(Result<void> done) {
+  bool record_sink_result(Result<void> done) {
     if (!done) outcome_ = std::move(done);
     return in_.need(outcome_.has_value());
   }
-  void pass_over(const Key* key, const std::string& what) {
-    if (in_.ok()) pass(sink_.unsupported(key, what));
+  void report_unsupported(const Key* key, const std::string& what) {
+    if (in_.ok()) record_sink_result(sink_.unsupported(key, what));
   }
   std::string start_of_rest(size_t bytes) {
     std::string start;
@@ -143,7 +143,7 @@ class RdbReader {
     while (count-- > 0) in_.length();
   }
   void pass_code(Code kind, std::string_view text) {
-    if (in_.ok()) pass(sink_.take_code(kind, text));
+    if (in_.ok()) record_sink_result(sink_.take_code(kind, text));
   }
 
   void read_note() {
@@ -162,7 +162,7 @@ class RdbReader {
     in_key_ = in_.ok();
     if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
       skip_array();
-      pass_over(&key_, std::string(kRedisArray));
+      report_unsupported(&key_, std::string(kRedisArray));
     } else {
       read_value(type, long_texts);
     }
@@ -175,17 +175,17 @@ class RdbReader {
     const auto take = [&](const rdb::Value& value) {
       const Piece piece{key_, value, before, false};
       before = piece.through();
-      return pass(sink_.take(piece));
+      return record_sink_result(sink_.take(piece));
     };
     in_.keep(static_cast<char>(type), piece_bytes_);
     const rdb::Value last =
         rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
     std::string_view whole = in_.kept();
-    if (!last.unsupported.empty()) return pass_over(&key_, last.unsupported);
+    if (!last.unsupported.empty()) return report_unsupported(&key_, last.unsupported);
     if (in_.long_texts() != long_texts) {
       const bool inside = last.type != ValueType::kString;
-      return pass_over(&key_,
-                       "a string of more than 32 MiB" + (inside ? fmt::format(" in a {}", to_string(last.type)) : ""));
+      return report_unsupported(
+          &key_, "a string of more than 32 MiB" + (inside ? fmt::format(" in a {}", to_string(last.type)) : ""));
     }
     if (!in_.ok() || last.is_empty()) return;  // Redis drops an empty key too
     std::string own_form(1, static_cast<char>(rdb::Type::kSeries));
@@ -196,7 +196,7 @@ class RdbReader {
     }
     if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
     if (last.had_producers) sink_.warn(kLosesProducers);
-    pass(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
+    record_sink_result(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
   }
 
   void note_rules(const series::Settings& settings) {
@@ -209,7 +209,8 @@ class RdbReader {
   void define_rules() {
     for (const Command& rule : rules_) {
       const auto source = sources_.find({rule.database, rule.words[2]});
-      if (in_.ok() && source != sources_.end() && source->second == rule.words[1]) pass(sink_.take_definition(rule));
+      if (in_.ok() && source != sources_.end() && source->second == rule.words[1])
+        record_sink_result(sink_.take_definition(rule));
     }
   }
 
@@ -221,17 +222,17 @@ class RdbReader {
     parts.number();  // whether the notes stand before or behind the keys
     if (name == kIndexesModule) return read_indexes(parts, id & rdb::kModuleVersionMask);
     const bool empty = name == kDictionariesModule && (parts.next() == rdb::kModuleEnd || parts.number() == 0);
-    if (!parts.finish() || !empty) pass_over(nullptr, std::string(rdb::kModuleData) + name);
+    if (!parts.finish() || !empty) report_unsupported(nullptr, std::string(rdb::kModuleData) + name);
   }
 
   // The search module indexes only database 0.
   void read_indexes(rdb::ModuleParts& parts, uint64_t version) {
     std::optional<ModuleIndexes> indexes = read_module_indexes(parts, version);
-    if (!indexes) return pass_over(nullptr, fmt::format("indexes in version {} of their format", version));
+    if (!indexes) return report_unsupported(nullptr, fmt::format("indexes in version {} of their format", version));
     for (const std::string& index : indexes->with_synonyms)
-      pass_over(nullptr, "the synonyms of the index " + shown(index));
+      report_unsupported(nullptr, "the synonyms of the index " + shown(index));
     for (std::vector<std::string>& words : indexes->commands) {
-      if (in_.ok()) pass(sink_.take_definition({0, std::move(words), key_.offset}));
+      if (in_.ok()) record_sink_result(sink_.take_definition({0, std::move(words), key_.offset}));
     }
   }
 
@@ -242,7 +243,7 @@ class RdbReader {
       in_.skip(4);  // whose they are
       rdb::ModuleParts(in_).finish();
     }
-    pass_over(nullptr, "a module's notes on a key");
+    report_unsupported(nullptr, "a module's notes on a key");
   }
 
   void skip_array() {

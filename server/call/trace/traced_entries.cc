@@ -137,7 +137,7 @@ std::vector<TracedEntries::Exchange> TracedEntries::exchanges_in(const consensus
 }
 
 // Returns true if the exchange is news. Nothing counts with a peer before the entry itself has passed between them.
-bool TracedEntries::take_first(Followed& entry, NodeId peer, Exchange exchange) {
+bool TracedEntries::record_exchange_once(Followed& entry, NodeId peer, Exchange exchange) {
   return (exchange == Exchange::kEntry || entry.exchanged.contains({peer, Exchange::kEntry})) &&
          entry.exchanged.emplace(peer, exchange).second;
 }
@@ -152,7 +152,7 @@ std::vector<TracedEntry> TracedEntries::sending(RangeId range, NodeId to, const 
     if (entry.range != range || entry.index.value == 0) continue;
     for (const Exchange exchange : exchanges_in(message, entry)) {
       if (exchange == Exchange::kEntry) carried.push_back(entry);
-      if (!take_first(entry, to, exchange)) continue;
+      if (!record_exchange_once(entry, to, exchange)) continue;
       const TraceStepKind kind = kExchangeFacts.at(static_cast<size_t>(exchange)).sending;
       recorder_.add(entry.trace, range, {kind, to, entry.term, entry.index}, id_of(entry, exchange));
     }
@@ -164,7 +164,7 @@ void TracedEntries::received(RangeId range, NodeId from, const consensus::Messag
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value == 0) continue;
     for (const Exchange exchange : exchanges_in(message, entry)) {
-      if (!take_first(entry, from, exchange)) continue;
+      if (!record_exchange_once(entry, from, exchange)) continue;
       const char* noun = kExchangeFacts.at(static_cast<size_t>(exchange)).noun;
       recorder_.add(entry.trace, range, {TraceStepKind::kArrived, from, entry.term, entry.index, noun},
                     id_of(entry, exchange));

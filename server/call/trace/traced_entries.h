@@ -67,7 +67,7 @@ class TracedEntries {
   };
 
   static std::vector<Exchange> exchanges_in(const consensus::Message& message, const TracedEntry& entry);
-  static bool take_first(Followed& entry, NodeId peer, Exchange exchange);
+  static bool record_exchange_once(Followed& entry, NodeId peer, Exchange exchange);
   static uint64_t id_of(const TracedEntry& entry, Exchange exchange);
   void follow(Followed entry);
   void note(const Followed& entry, consensus::ProtocolEvent::Kind kind);

@@ -17,7 +17,7 @@ namespace {
 
 using nlohmann::json;
 
-Error no_lab(const OperatorCall& call) {
+Error lab_unreachable_error(const OperatorCall& call) {
   return {ErrorCode::kUnavailable,
           fmt::format("no lab answers at {}: start one with `cairnd demo --lab`, or give the --port of your demo",
                       call.client.address)};
@@ -27,7 +27,7 @@ Result<json> call_lab(const OperatorCall& call, const std::string& method, const
   const AdminClient& lab = call.client;
   const HttpAnswer answer = http_call({lab.address, method, path, lab.token, {}, lab.timeout_s});
   json body = json::parse(answer.body, nullptr, false);
-  if (body.is_discarded()) return no_lab(call);
+  if (body.is_discarded()) return lab_unreachable_error(call);
   if (answer.status == 200) return body;
   if (answer.status == 401) {
     return Error{ErrorCode::kInvalidArgument,
@@ -81,7 +81,7 @@ Result<void> show_lab_status(const OperatorCall& call) {
   return {};
 }
 
-Result<void> throw_lab_switch(const OperatorCall& call, const std::string& path) {
+Result<void> post_lab_action(const OperatorCall& call, const std::string& path) {
   CAIRN_TRY(const json answer, call_lab(call, "POST", path));
   call.show(answer, [](const json& done) { return terminal_text(done.at("effect").get<std::string>()) + "\n"; });
   return {};
@@ -99,7 +99,7 @@ Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& 
   try {
     return run(call);
   } catch (const json::exception&) {
-    return no_lab(call);  // but something else that speaks JSON
+    return lab_unreachable_error(call);  // but something else that speaks JSON
   }
 }
 
@@ -121,7 +121,7 @@ std::string_view lab_verb(std::string_view name) { return name.substr(name.find(
 
 CliCommand lab_node_command(std::string_view name, std::string_view summary) {
   return lab_command(name, summary, {{"node", "N", "the id of the node", true}}, [name](const OperatorCall& call) {
-    return throw_lab_switch(call, fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_verb(name)));
+    return post_lab_action(call, fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_verb(name)));
   });
 }
 
@@ -133,7 +133,7 @@ CliCommand lab_link_command(std::string_view name, std::string_view summary, std
     if (call.input.text("a", "all").empty() || call.input.text("b", "all").empty())
       return Error{ErrorCode::kInvalidArgument, "a side is empty: name a node or a site"};
     const std::string path = call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"});
-    return throw_lab_switch(call, path + (call.input.has("--one-way") ? "&one_way=true" : ""));
+    return post_lab_action(call, path + (call.input.has("--one-way") ? "&one_way=true" : ""));
   });
 }
 
@@ -150,7 +150,7 @@ void add_lab_switch_commands(CliTable& table) {
        lab_node_command("lab resume", "resume a paused node"),
        lab_node_command("lab start", "start a dead node again"),
        lab_command("lab add", "start one more node, which joins the cluster", {},
-                   [](const OperatorCall& call) { return throw_lab_switch(call, "/v1/lab/nodes"); }),
+                   [](const OperatorCall& call) { return post_lab_action(call, "/v1/lab/nodes"); }),
        lab_link_command(
            "lab cut", "cut the links between two nodes or sites",
            {{"a", "SIDE", "a node or a site", true}, other, {"--one-way", "", "stop only what the first side sends"}}),

@@ -10,7 +10,7 @@ namespace {
 
 using nlohmann::json;
 
-json switched_node(const RigNode& node) {
+json lab_node_json(const RigNode& node) {
   constexpr std::array kStates = {"running", "paused", "dead"};
   const bool dead = node.process.state() == NodeProcess::State::kDead;
   return {{"id", node.number},
@@ -23,7 +23,7 @@ json switched_node(const RigNode& node) {
 }
 
 // Null: it has not answered, or has died in the middle of its answer.
-json view_in(const HttpAnswer& answer, uint64_t node) {
+json parse_node_status(const HttpAnswer& answer, uint64_t node) {
   if (answer.status != 200) return {};
   try {
     const json cluster = json::parse(answer.body);
@@ -42,7 +42,7 @@ json view_in(const HttpAnswer& answer, uint64_t node) {
 json lab_switches(const LabCluster& rig) {
   json nodes = json::array(), links = json::array();
   for (const RigNode& node : rig.nodes()) {
-    nodes.push_back(switched_node(node));
+    nodes.push_back(lab_node_json(node));
     for (const RigNode& other : rig.nodes()) {
       if (other.number <= node.number) continue;
       const LabLink link = rig.links().between(node.number, other.number);
@@ -66,7 +66,7 @@ void LabStatusCache::gather(Done done) {
     all->begin();
     rig_.ask(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
              [this, all, number = node.number](const HttpAnswer& answer) {
-               views_[number] = view_in(answer, number);
+               views_[number] = parse_node_status(answer, number);
                all->end(true);
              });
   }

@@ -26,7 +26,7 @@ bool is_admin_path(std::string_view path) {
          std::ranges::all_of(path, [](char letter) { return letter > ' ' && letter <= '~'; });
 }
 
-void deafen(LabCluster& rig, uint64_t number) {
+void cut_inbound_links(LabCluster& rig, uint64_t number) {
   LinkChange cut{.kind = LinkChange::Kind::kCut, .b = std::to_string(number), .one_way = true};
   for (const RigNode& other : rig.nodes()) {
     cut.a = std::to_string(other.number);
@@ -51,7 +51,7 @@ void call_node(LabCluster& rig, const std::shared_ptr<size_t>& under_way, const 
     return done(json_reply({{"status", 0}, {"body", nullptr}}));
   // The lease of a leader ends within a tenth of a second, which a second request of a browser could miss.
   if (call.body.value("cut_off", false)) (void)rig.change_links({LinkChange::Kind::kCut, std::to_string(number)});
-  if (call.body.value("deafen", false)) deafen(rig, number);
+  if (call.body.value("deafen", false)) cut_inbound_links(rig, number);
   ++*under_way;
   const HttpCall passed{.address = {},
                         .method = call.body.at("method"),

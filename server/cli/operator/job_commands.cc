@@ -73,7 +73,7 @@ Result<void> await_job(const OperatorCall& call) {
   return {};
 }
 
-Result<void> take_job_back(const OperatorCall& call) {
+Result<void> request_job_cancellation(const OperatorCall& call) {
   CAIRN_TRY(const AdminClient node, node_of_job(call));
   const OperatorCall there{call.input, node};
   CAIRN_TRY_VOID(there.order("DELETE", job_path(call)));
@@ -96,7 +96,7 @@ void add_job_commands(CliTable& table) {
                 operator_command("job wait", "wait until a job has ended, or all have",
                                  {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
                 operator_command("job cancel", "cancel a job, or show why it is too late", {job, node, kDryRunOption},
-                                 take_job_back)});
+                                 request_job_cancellation)});
 }
 
 }  // namespace cairn::server

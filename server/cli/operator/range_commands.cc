@@ -60,7 +60,7 @@ Result<void> list_ranges(const OperatorCall& call) {
 }
 
 // The order before may have ended so lately that the system range has no report of the range yet.
-Result<json> order_patiently(const OperatorCall& call, const std::string& path) {
+Result<json> post_with_retries(const OperatorCall& call, const std::string& path) {
   const auto may_pass = [](const Error& error) {
     return error.code == ErrorCode::kUnsupported && error.message.contains(kJustNow);
   };
@@ -72,9 +72,9 @@ Result<json> order_patiently(const OperatorCall& call, const std::string& path) 
 }
 
 // An order may be taken back before its job was seen, so the outcome counts too. `is_done` gets the range, or null.
-Result<void> order_of_range(const OperatorCall& call, const std::string& path,
-                            const std::function<bool(const json&)>& is_done) {
-  CAIRN_TRY(const json granted, order_patiently(call, path));
+Result<void> change_range_and_wait(const OperatorCall& call, const std::string& path,
+                                   const std::function<bool(const json&)>& is_done) {
+  CAIRN_TRY(const json granted, post_with_retries(call, path));
   if (granted.is_null() || call.input.has("--no-wait")) return {};
   const auto effect = granted.at("effect").get<std::string>();
   const std::string what = fmt::format("range {}", call.number("range"));
@@ -89,25 +89,25 @@ Result<void> order_of_range(const OperatorCall& call, const std::string& path,
 }
 
 Result<void> split_range(const OperatorCall& call) {
-  return order_of_range(call, call.with_query(range_path(call, "/split"), {"--slot", "--key"}),
-                        [](const json&) { return true; });  // nobody can take it back
+  return change_range_and_wait(call, call.with_query(range_path(call, "/split"), {"--slot", "--key"}),
+                               [](const json&) { return true; });  // nobody can take it back
 }
 
 Result<void> merge_range(const OperatorCall& call) {
-  return order_of_range(call, range_path(call, "/merge"), [](const json& range) { return range.is_null(); });
+  return change_range_and_wait(call, range_path(call, "/merge"), [](const json& range) { return range.is_null(); });
 }
 
 Result<void> move_range(const OperatorCall& call) {
   const auto has_arrived = [&](const json& replica) {
     return replica.at("node") == call.number("--to") && replica.at("role") != "learner";
   };
-  return order_of_range(call, call.with_query(range_path(call, "/move"), {"--from", "--to"}), [&](const json& range) {
-    return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived);
-  });
+  return change_range_and_wait(
+      call, call.with_query(range_path(call, "/move"), {"--from", "--to"}),
+      [&](const json& range) { return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived); });
 }
 
 Result<void> transfer_range(const OperatorCall& call) {
-  CAIRN_TRY(const json granted, order_patiently(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
+  CAIRN_TRY(const json granted, post_with_retries(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
   if (granted.is_null()) return {};
   const auto leads = [&](const json& replica) {
     return replica.at("node") == call.number("--to") && replica.at("role") == "leader";

@@ -82,7 +82,7 @@ std::string_view note_on_directive(std::string_view name) {
 }
 
 // The text of ACL SETUSER quotes the rule, which may be a password or a part of one.
-std::string cause_for_people(std::string message) {
+std::string redacted_rule_error(std::string message) {
   constexpr std::string_view kQuoting = "ERR Error in ACL SETUSER modifier '";
   const size_t end = message.rfind("': ");
   if (!message.starts_with(kQuoting) || end == std::string::npos || end < kQuoting.size())
@@ -106,7 +106,7 @@ Words split_at_blanks(std::string_view text) {
 Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level) {
   const std::vector<std::string_view> views(rules.begin(), rules.end());
   if (const Result<void> set = table.set_user(name, views, Role::kAdmin, level); !set)
-    return rule_error(cause_for_people(set.error().message));
+    return rule_error(redacted_rule_error(set.error().message));
   return {};
 }
 

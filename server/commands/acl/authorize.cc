@@ -46,7 +46,7 @@ class Hearing {
     return (!selector_.databases() || named_databases()) && keys() && channels() && unnamed_keys();
   }
 
-  bool tells_more_than(const Hearing& other) const {
+  bool has_more_specific_denial(const Hearing& other) const {
     return std::tie(reason_, place_) > std::tie(other.reason_, other.place_);
   }
   Denial denial() const {
@@ -151,12 +151,13 @@ class Hearing {
   size_t place_ = 0;
 };
 
-std::optional<Denial> judge_alone(Selectors selectors, const Invocation& command, const AccessContext& context) {
+std::optional<Denial> authorize_single_command(Selectors selectors, const Invocation& command,
+                                               const AccessContext& context) {
   std::optional<Hearing> closest;
   for (const Selector& selector : selectors) {
     Hearing hearing(selector, command, context);
     if (hearing.allows()) return std::nullopt;
-    if (!closest || hearing.tells_more_than(*closest)) closest.emplace(std::move(hearing));
+    if (!closest || hearing.has_more_specific_denial(*closest)) closest.emplace(std::move(hearing));
   }
   return closest ? closest->denial() : Denial{};
 }
@@ -184,7 +185,7 @@ std::string unknown_index_error(std::string_view command, std::string_view index
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
   for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {
-    if (std::optional<Denial> denial = judge_alone(selectors, next, context)) return denial;
+    if (std::optional<Denial> denial = authorize_single_command(selectors, next, context)) return denial;
     if (next.spec->session != SessionCommand::kWith) break;
   }
   return std::nullopt;

@@ -109,7 +109,7 @@ class Dump {
     put_length(out_, id.sequence);
   }
   StreamId next_id() const { return {place_.ms, place_.sequence}; }
-  void go_on_at(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
+  void set_resume_id(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
 
   // Only a bitmap above kStringBytesMax comes in parts, for an older node could not go on within a string.
   void text(KeyAccess& key) {
@@ -265,7 +265,7 @@ class Dump {
     StreamNodes nodes(form_.dialect);
     stream.visit_all(next_id(), [&](StreamId id, Argv fields) {
       stopped_ = nodes.bytes().size() >= form_.bytes_max;
-      stopped_ ? go_on_at(id) : nodes.add(id, fields);
+      stopped_ ? set_resume_id(id) : nodes.add(id, fields);
       return !stopped_;
     });
     nodes.end_node();
@@ -274,7 +274,7 @@ class Dump {
       place_.number += nodes.count();
       if (stopped_) return;
       put_length(begin(form_.dialect.active_times ? Type::kStream72 : Type::kStream), place_.number);
-      go_on_at(kLowestId);
+      set_resume_id(kLowestId);
       stopped_ = is_long;
       if (stopped_) return;
     }
@@ -316,7 +316,7 @@ class Dump {
     const size_t most = form_.bytes_max / sizeof(StreamId) + 1;
     std::vector<Delivery> deliveries = group.deliveries({.low = next_id(), .limit = most + 1, .consumer = consumer});
     stopped_ = deliveries.size() > most;
-    go_on_at(stopped_ ? deliveries.back().id : kLowestId);
+    set_resume_id(stopped_ ? deliveries.back().id : kLowestId);
     stopped_ ? deliveries.pop_back() : void(place_.stage = Stage::kConsumer);
     for (const Delivery& delivery : deliveries) {
       out_ += id_row({}, delivery.id);

@@ -22,7 +22,7 @@ constexpr std::string_view kMalformedBatch = "ERR internal error: a step of a fe
 // The rows of feeds are of the kind of tokens. These numbers stand where the tokens of clients have 0.
 enum class FeedRow : uint8_t { kQueue = 1, kState = 2, kQueueMark = 3, kStreamMark = 4 };
 
-std::string rows_beside(KeyspaceId keyspace, std::string_view key, FeedRow kind) {
+std::string feed_row_prefix(KeyspaceId keyspace, std::string_view key, FeedRow kind) {
   std::string row_key = sharding::token_row_key(prefix_of_key(keyspace, key), {});
   row_key.back() = static_cast<char>(kind);
   return row_key;
@@ -69,7 +69,7 @@ class StreamKeeper {
     const auto page = Page::decode(call_.argv[3]);
     if (!page || page->rows.empty()) return call_.refuse(kMalformedBatch);
     if (rows_.cache.full) return call_.refuse(kOutOfMemory);
-    const std::string marks = rows_beside(call_.ctx.keyspace, call_.argv[1], FeedRow::kQueueMark);
+    const std::string marks = feed_row_prefix(call_.ctx.keyspace, call_.argv[1], FeedRow::kQueueMark);
     const std::string mark_key = numbered_row(numbered_row(marks, delivery_.feed), delivery_.queue.generation) +=
         delivery_.queue.anchor;
     const uint64_t reached = TokenRow::decode(read(mark_key)).value_or(TokenRow()).fingerprint;
@@ -89,7 +89,7 @@ class StreamKeeper {
 
   // The last of the old entries stays, and becomes a gap. So exactly those readers and groups meet a gap who have not
   // had that entry. The newest entry is never old, so a reader that has it can tell that it has missed nothing.
-  void tend() {
+  void trim_by_age() {
     if (!open()) return;
     const uint64_t now_ms = rows_.now_ms() / 1000 * 1000, most = std::min(kTrimmedAtOnce + 1, stream_.size());
     const StreamId oldest_kept{now_ms - std::min(now_ms, delivery_.keep_ms), 0};
@@ -133,7 +133,7 @@ class StreamKeeper {
   // stream, and would vouch for it.
   std::string mark_row() const {
     const KeyspaceId keyspace = rows_.level >= kFeedGapsLevel ? rows_.range->keyspace_id : call_.ctx.keyspace;
-    return rows_beside(keyspace, call_.argv[1], FeedRow::kStreamMark);
+    return feed_row_prefix(keyspace, call_.argv[1], FeedRow::kStreamMark);
   }
 
   StreamMark read_mark() {
@@ -200,7 +200,7 @@ class StreamKeeper {
 };
 
 void append_page(Call& call) { StreamKeeper(call).append(); }
-void tend_stream(Call& call) { StreamKeeper(call).tend(); }
+void trim_feed_stream(Call& call) { StreamKeeper(call).trim_by_age(); }
 void end_stream(Call& call) { StreamKeeper(call).end(); }
 
 constexpr CommandSpec stream_command(std::string_view name, uint64_t flags, EvaluateFn evaluate) {
@@ -216,11 +216,11 @@ QueueName queue_of(const sharding::RangeDescriptor& range) {
 }
 
 std::string queue_rows(KeyspaceId keyspace, uint64_t feed, const QueueName& queue) {
-  return numbered_row(numbered_row(rows_beside(keyspace, queue.anchor, FeedRow::kQueue), feed), queue.generation);
+  return numbered_row(numbered_row(feed_row_prefix(keyspace, queue.anchor, FeedRow::kQueue), feed), queue.generation);
 }
 
 std::string state_row(KeyspaceId keyspace, std::string_view anchor) {
-  return rows_beside(keyspace, anchor, FeedRow::kState);
+  return feed_row_prefix(keyspace, anchor, FeedRow::kState);
 }
 
 std::string row_head(uint64_t time_ms) {
@@ -274,7 +274,7 @@ std::string Delivery::encode() const {
 
 const CommandSpec kTakeCommand = internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &take_page);
 const CommandSpec kAppendCommand = stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page>);
-const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&tend_stream>);
+const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&trim_feed_stream>);
 const CommandSpec kEndCommand = stream_command("\001FEEDEND", kWrite, &with_call<&end_stream>);
 
 }  // namespace cairn::server::feeds

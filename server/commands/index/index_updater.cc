@@ -66,7 +66,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
       defer(keys[i].prefix);
       continue;
     }
-    const Step step = keep(keys[i], writes_for_client(spec), start);
+    const Step step = update_key(keys[i], writes_for_client(spec), start);
     rows_.end_command();
     complete = complete && step == Step::kDone;
     if (step != Step::kLeaves) continue;
@@ -80,7 +80,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
 }
 
 // A global posting that is left over does no harm, so only a new term needs a transaction at once.
-IndexUpdater::Step IndexUpdater::keep(const Key& key, bool may_leave, RowView::Effects start) {
+IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowView::Effects start) {
   (void)rows_.work.spend(2 * WorkBudget::kRow);
   StoredDocument document(rows_, key.prefix);
   document.refuse_long_values();

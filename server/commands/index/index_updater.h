@@ -35,7 +35,7 @@ class IndexUpdater {
   enum class Step : uint8_t { kDone, kNeedsRows, kLeaves };
 
   std::vector<Key> take_keys();
-  Step keep(const Key& key, bool may_leave, RowView::Effects start);
+  Step update_key(const Key& key, bool may_leave, RowView::Effects start);
   void defer(std::string_view key_prefix);
 
   RowView& rows_;

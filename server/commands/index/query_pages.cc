@@ -131,7 +131,7 @@ class PageWalk {
     ++work_;
     if (!question_.index().covers(key) || key.size() > kIndexedKeyBytesMax) return;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
-    if (hold(document)) judge(document);
+    if (hold(document)) process_document(document);
   }
 
   // Each try of a page gets further than the last, because that has packed vectors. So the page ends before a vector
@@ -147,12 +147,12 @@ class PageWalk {
       if (nearest_->rules_out(position)) return Reading::kDone;
     }
     nearest_->recall(position, document);
-    judge(document);
+    process_document(document);
     if (ctx_.rows.written().count == rows_written_before_) nearest_->remember(position, document);
     return Reading::kDone;
   }
 
-  void judge(StoredDocument& document) {
+  void process_document(StoredDocument& document) {
     document.delete_what_is_due();
     if (document.is(key_type_of(question_.index())))
       deletes_ ? erase(document) : void(work_ += maker_->offer(document));

@@ -122,14 +122,14 @@ class Editor {
         stretch.content = *bytes;
         count += rewrite_run(value.kind, run, stretch, pending, list);
       } else {
-        pass_over(stretch, pending);
+        skip_edits_in(stretch, pending);
       }
     }
     list.empty() ? put_packed(value.kind, 0, {}, out) : put_container(out, value.kind, true, count, list);
   }
 
   // The command will run again. Going on only finds the other pieces that it lacks.
-  static void pass_over(const Stretch& missing, Pending& pending) {
+  static void skip_edits_in(const Stretch& missing, Pending& pending) {
     while (pending.next_index() < missing.end) {
       const Edit& edit = pending.take(1)[0];
       if (edit.place.size() == pending.level + 1)

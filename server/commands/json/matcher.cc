@@ -165,15 +165,16 @@ class Matcher {
     const Operator relation = negated ? Operator::kEqual : condition.kind;
     if (condition.of_any_pair) {
       return negated != has_value_that(first, item, [&](const Value& left) {
-               return has_value_that(second, item, [&](const Value& right) { return relate(relation, left, right); });
+               return has_value_that(second, item,
+                                     [&](const Value& right) { return apply_comparison(relation, left, right); });
              });
     }
     Value left, right;
-    return negated !=
-           (find(first, item, 2, left) == 1 && find(second, item, 2, right) == 1 && relate(relation, left, right));
+    return negated != (find(first, item, 2, left) == 1 && find(second, item, 2, right) == 1 &&
+                       apply_comparison(relation, left, right));
   }
 
-  bool relate(Operator relation, const Value& left, const Value& right) {
+  bool apply_comparison(Operator relation, const Value& left, const Value& right) {
     switch (relation) {
       case Operator::kEqual: return are_equal(source_, left, right);
       case Operator::kLess: return order_of(source_, left, right) < 0;

@@ -17,7 +17,7 @@ EvalStatus evaluate_script(EvalContext& ctx, Argv argv) {
   return run_script(ctx, *call);
 }
 
-constexpr CommandSpec carrier(std::string_view name, uint64_t flags) {
+constexpr CommandSpec internal_script_spec(std::string_view name, uint64_t flags) {
   CommandSpec spec = internal_command(name, -4, flags | kRunsScripts, &evaluate_script);
   spec.movable_keys = {MovableKeys::Kind::kCounted, kKeyCountAt};
   return spec;
@@ -76,9 +76,9 @@ bool carries_script(std::string_view name) {
   return name == kScriptCommand.name || name == kScriptDeletingCommand.name || name == kScriptReadingCommand.name;
 }
 
-const CommandSpec kScriptCommand = carrier("\x01SCRIPT", kWrite | kDenyOom);
-const CommandSpec kScriptDeletingCommand = carrier("\x01SCRIPTDEL", kWrite);
-const CommandSpec kScriptReadingCommand = carrier("\x01SCRIPTGET", kReadOnly);
+const CommandSpec kScriptCommand = internal_script_spec("\x01SCRIPT", kWrite | kDenyOom);
+const CommandSpec kScriptDeletingCommand = internal_script_spec("\x01SCRIPTDEL", kWrite);
+const CommandSpec kScriptReadingCommand = internal_script_spec("\x01SCRIPTGET", kReadOnly);
 const CommandSpec kKillScriptsCommand = internal_command("\x01KILLSCRIPTS", 1, kReadOnly, nullptr);
 
 }  // namespace cairn::server

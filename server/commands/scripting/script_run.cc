@@ -99,8 +99,8 @@ class ScriptRun final : private lua::Host {
       calls_.note(command, false, std::string_view(text).substr(start));
       return true;
     }
-    if ((command.flags() & kDenyOom) != 0 && !take_room()) return false;
-    if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return leave();
+    if ((command.flags() & kDenyOom) != 0 && !check_disk_space()) return false;
+    if (lists_keys(*spec) && !sees_all_keys() && !ctx_.rows.across_ranges) return request_cross_range_retry();
     if (lists_keys(*spec) && !std::exchange(ctx_.rows.listed_keys, true) && ctx_.rows.leader != nullptr &&
         !ctx_.rows.leader->use_all_keys())
       return ctx_.rows.work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // No budget is so large.
@@ -240,7 +240,7 @@ class ScriptRun final : private lua::Host {
       placed_ = placed_ || !first;
       return free;
     }
-    if (has(ScriptCall::kMayLeave) && (placed_ || !has(ScriptCall::kUnplaced))) return leave();
+    if (has(ScriptCall::kMayLeave) && (placed_ || !has(ScriptCall::kUnplaced))) return request_cross_range_retry();
     if (ordered) return refuse("ERR in an ordered keyspace a script has one key, and names it; nothing was changed");
     if (has(ScriptCall::kUnplaced) && !placed_) {
       refusal_ = std::string(kRunsInSlot) + std::to_string(slot) + "\r\n";
@@ -252,13 +252,13 @@ class ScriptRun final : private lua::Host {
   }
 
   // The script may have written already, so a refusal takes back all of it.
-  bool take_room() {
+  bool check_disk_space() {
     CacheState& state = ctx_.rows.cache;
     state.took_room = true;
     return state.no_room == NoRoom::kNone || state.may_finish || refuse(error_for(state.no_room));
   }
 
-  bool leave() {
+  bool request_cross_range_retry() {
     refusal_.clear();
     write_leaving(refusal_, call_.identity());
     return false;

@@ -104,7 +104,7 @@ Value geo_distance(Arguments in) {
 }
 
 // Of seconds since 1970, in UTC.
-Value of_date(Arguments in, int std::tm::*part, int plus = 0) {
+Value utc_date_part(Arguments in, int std::tm::*part, int plus = 0) {
   const auto seconds = in[0].as_number();
   if (!seconds || !(std::fabs(*seconds) < 1e15)) return {};
   const auto time = static_cast<std::time_t>(std::floor(*seconds));
@@ -114,16 +114,16 @@ Value of_date(Arguments in, int std::tm::*part, int plus = 0) {
 }
 
 Value start_of_month(Arguments in) {
-  const Value day = of_date(in, &std::tm::tm_mday, -1);
+  const Value day = utc_date_part(in, &std::tm::tm_mday, -1);
   return day.missing() ? day : Value::of_number((std::floor(*in[0].as_number() / 86400) - day.number) * 86400);
 }
 
-Value in_small_letters(Arguments in) {
+Value lower_case_value(Arguments in) {
   fold_case(in[0].text, CaseFolding::kUnicode);
   return std::move(in[0]);
 }
 
-Value in_capitals(Arguments in) {
+Value upper_case_value(Arguments in) {
   raise_case(in[0].text);
   return std::move(in[0]);
 }
@@ -151,8 +151,8 @@ constexpr Function kFunctions[] = {
     {"to_str", 1, 1, {}, [](Arguments in) { return std::move(in[0]); }},
     {"strlen", 1, 1, {}, [](Arguments in) { return Value::of_number(static_cast<double>(in[0].text.size())); }},
     {"startswith", 2, 2, {}, [](Arguments in) { return Value::of_number(in[0].text.starts_with(in[1].text)); }},
-    {"lower", 1, 1, {}, in_small_letters},
-    {"upper", 1, 1, {}, in_capitals},
+    {"lower", 1, 1, {}, lower_case_value},
+    {"upper", 1, 1, {}, upper_case_value},
     {"contains", 2, 2, {}, occurrences},
     {"substr", 3, 3, {}, substring},
     {"split", 1, 3, {}, split_text},
@@ -171,11 +171,11 @@ constexpr Function kFunctions[] = {
     {"case", 3, 3, {}, {}, [](Arguments in) { return std::move(in[in[0].is_true() ? 1 : 2]); }},
     {"format", 1, 64, {}, {}, formatted},
     {"month", 1, 1, {}, {}, start_of_month},
-    {"year", 1, 1, {}, {}, [](Arguments in) { return of_date(in, &std::tm::tm_year, 1900); }},
-    {"monthofyear", 1, 1, {}, {}, [](Arguments in) { return of_date(in, &std::tm::tm_mon); }},
-    {"dayofyear", 1, 1, {}, {}, [](Arguments in) { return of_date(in, &std::tm::tm_yday); }},
-    {"dayofmonth", 1, 1, {}, {}, [](Arguments in) { return of_date(in, &std::tm::tm_mday); }},
-    {"dayofweek", 1, 1, {}, {}, [](Arguments in) { return of_date(in, &std::tm::tm_wday); }},
+    {"year", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_year, 1900); }},
+    {"monthofyear", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_mon); }},
+    {"dayofyear", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_yday); }},
+    {"dayofmonth", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_mday); }},
+    {"dayofweek", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_wday); }},
 };
 // clang-format on
 

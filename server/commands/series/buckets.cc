@@ -151,12 +151,12 @@ void SampleDownsampler::begin(Sample first) {
 
 void SampleDownsampler::close(const std::optional<Sample>& next) {
   if (!bucket_ || !previous_) return;
-  if (aggregator_ != Aggregator::kTwa) return give(bucket_->start_ms, values_.result());
+  if (aggregator_ != Aggregator::kTwa) return emit_bucket(bucket_->start_ms, values_.result());
   const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
   if (next) add_area(*previous_, *next, previous_->ms, to_ms);
-  if (to_ms == line_from_ms_) return give(bucket_->start_ms, previous_->value);
+  if (to_ms == line_from_ms_) return emit_bucket(bucket_->start_ms, previous_->value);
   const double mean = area_ / static_cast<double>(to_ms - line_from_ms_);
-  give(bucket_->start_ms, area_is_scaled_ ? scaled_up(mean) : mean);
+  emit_bucket(bucket_->start_ms, area_is_scaled_ ? scaled_up(mean) : mean);
 }
 
 // Gives the empty buckets between `previous_` and `next` that start before `until_ms`. They are counted before they are
@@ -183,11 +183,11 @@ void SampleDownsampler::fill(uint64_t until_ms, const std::optional<Sample>& nex
       if (!std::isfinite(value))
         value = scaled_up(mean_on_line(scaled_down(*previous_), scaled_down(*next), from_ms, to_ms));
     }
-    give(start_ms, value);
+    emit_bucket(start_ms, value);
   }
 }
 
-void SampleDownsampler::give(uint64_t start_ms, double value) {
+void SampleDownsampler::emit_bucket(uint64_t start_ms, double value) {
   if (left_ == 0 || start_ms < wanted_from_ms_) return;
   if (query_.stamp != Query::Stamp::kStart)
     start_ms += query_.stamp == Query::Stamp::kEnd ? query_.bucket_ms : query_.bucket_ms / 2;

@@ -74,7 +74,7 @@ class SampleDownsampler {
   void close(const std::optional<Sample>& next);
   void fill(uint64_t until_ms, const std::optional<Sample>& next);
   void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
-  void give(uint64_t start_ms, double value);
+  void emit_bucket(uint64_t start_ms, double value);
 
   const Query& query_;
   const Aggregator aggregator_;

@@ -25,13 +25,13 @@ class QueryRun {
 
   void run(const Series::Pieces& visit) {
     if (query_.from_ms > query_.to_ms) return;
-    if (query_.aggregators.empty()) return give_samples(visit);
+    if (query_.aggregators.empty()) return emit_samples(visit);
     if (query_.empty) extent_ = find_extent();
-    if (!query_.reverse) return give_buckets(query_.from_ms, 0, visit);
+    if (!query_.reverse) return emit_buckets(query_.from_ms, 0, visit);
     // Buckets are always computed forwards, so that their sums are the same in both directions.
     Samples all;
     const auto [from_ms, wanted_from_ms] = find_last_buckets();
-    give_buckets(from_ms, wanted_from_ms, [&](std::span<const Sample> piece) {
+    emit_buckets(from_ms, wanted_from_ms, [&](std::span<const Sample> piece) {
       all.insert(all.end(), piece.begin(), piece.end());
       return call_.hold(piece.size_bytes());
     });
@@ -98,7 +98,7 @@ class QueryRun {
     if (from == End::kLow) show_latest();
   }
 
-  void give_samples(const Series::Pieces& visit) {
+  void emit_samples(const Series::Pieces& visit) {
     uint64_t left = query_.count;
     Samples reversed;
     scan_passing(query_.from_ms, query_.to_ms, query_.reverse ? End::kHigh : End::kLow,
@@ -113,7 +113,7 @@ class QueryRun {
                  });
   }
 
-  void give_buckets(uint64_t from_ms, uint64_t wanted_from_ms, const Series::Pieces& visit) {
+  void emit_buckets(uint64_t from_ms, uint64_t wanted_from_ms, const Series::Pieces& visit) {
     Samples results;
     bool more = true;
     const auto hand_over = [&] {

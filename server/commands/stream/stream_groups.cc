@@ -28,7 +28,7 @@ bool parse_group_options(Call& call, GroupOptions& options) {
 }
 
 // CREATE and SETID. False: nothing has changed.
-bool place_group(Call& call, const Stream& stream, Group& group, const GroupOptions& options) {
+bool create_group_or_set_id(Call& call, const Stream& stream, Group& group, const GroupOptions& options) {
   const bool create = call.is(1, "CREATE");
   if (call.argv.size() > 8) return call.reject(odd_arguments("XGROUP", call.argv[1]));
   const std::string_view text = call.argv[4];
@@ -75,7 +75,7 @@ void run_xgroup(Call& call) {
   }
   if (!group.exists() && !call.is(1, "CREATE")) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
   const bool places = call.is(1, "CREATE") || call.is(1, "SETID");
-  if (!(places ? place_group(call, stream, group, options) : change_consumer(call, group))) return;
+  if (!(places ? create_group_or_set_id(call, stream, group, options) : change_consumer(call, group))) return;
   group.save();
   stream.save();
   if (places) stream.rows.announce(call.is(1, "CREATE") ? "xgroup-create" : "xgroup-setid");

@@ -33,7 +33,7 @@ class StreamRead {
   }
 
  private:
-  bool only_grouped(const std::string& option) {
+  bool require_xreadgroup(const std::string& option) {
     return grouped_ ||
            call_.reject("ERR The " + option + " option is only supported by XREADGROUP. You called XREAD instead.");
   }
@@ -50,13 +50,13 @@ class StreamRead {
         if (!call_.integer(++at, number)) return false;
         limit_ = number > 0 ? static_cast<uint64_t>(number) : kNoLimit;
       } else if (left > 1 && call_.is(at, "GROUP")) {
-        if (!only_grouped("GROUP")) return false;
+        if (!require_xreadgroup("GROUP")) return false;
         group_ = call_.argv[++at];
         consumer_ = call_.argv[++at];
       } else if (left > 0 && call_.is(at, "CLAIM")) {
         if (!parse_claim(++at)) return false;
       } else if (call_.is(at, "NOACK")) {
-        if (!only_grouped("NOACK")) return false;
+        if (!require_xreadgroup("NOACK")) return false;
         acknowledged_ = true;
       } else {
         break;
@@ -67,7 +67,7 @@ class StreamRead {
 
   bool parse_claim(size_t at) {
     int64_t ms = 0;
-    if (!only_grouped("CLAIM") || !call_.integer(at, ms, "ERR min-idle-time is not an integer or out of range"))
+    if (!require_xreadgroup("CLAIM") || !call_.integer(at, ms, "ERR min-idle-time is not an integer or out of range"))
       return false;
     if (ms < 0) return call_.reject("ERR min-idle-time must be a positive integer");
     claim_idle_ms_ = static_cast<uint64_t>(ms);

@@ -8,7 +8,7 @@
 
 namespace cairn::server::lua {
 namespace {
-int see_contents(lua_State* state) {
+int unwrap_read_only_argument(lua_State* state) {
   look_through(state, 1);
   return 0;
 }
@@ -152,9 +152,9 @@ void push_base_library(lua_State* state) {
          {{.name = "assert"},
           {.name = "error"},
           {.name = "gcinfo"},
-          {.name = "getmetatable", .steps = 15, .prepare = see_contents},
+          {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
           {.name = "rawequal"},
-          {.name = "rawget", .prepare = see_contents},
+          {.name = "rawget", .prepare = unwrap_read_only_argument},
           {.name = "rawset", .prepare = prepare_rawset},
           {.name = "select"},
           {.name = "setmetatable", .steps = 25, .prepare = prepare_setmetatable},

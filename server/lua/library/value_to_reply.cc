@@ -9,7 +9,7 @@ namespace {
 constexpr size_t kFramingBytesMax = 64;  // around one value
 
 // Tables may hold the same value many times, so a reply can be far larger than the memory of the run.
-void make_room(RespWriter& out, size_t bytes) {
+void charge_reply_bytes(RespWriter& out, size_t bytes) {
   spend(kStepsPerElement + bytes / (kCopiedBytesPerStep / 2));
   if (!out.has_room(bytes + kFramingBytesMax)) halt(Halt::kLongReply);
 }
@@ -23,7 +23,7 @@ Text on_one_line(std::string_view text) {
 }
 
 void write_line(RespWriter& out, std::string_view type, std::string_view text) {
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.raw(type);
   out.raw(on_one_line(text));
   out.raw("\r\n");
@@ -35,7 +35,7 @@ void write_error_line(RespWriter& out, std::string_view text) {
 }
 
 void write_bulk(RespWriter& out, std::string_view text) {
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.bulk(text);
 }
 
@@ -48,7 +48,7 @@ bool write_verbatim(lua_State* state, int table, RespWriter& out) {
   if (push_raw_field(state, table, "format") != LUA_TSTRING) return false;
   if (push_raw_field(state, table, "string") != LUA_TSTRING) return false;
   const std::string_view text = text_at(state, -1);
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.verbatim(text);
   if (out.proto() != 3) return true;
   std::string format(until_nul(text_at(state, -2).substr(0, 3)));
@@ -110,7 +110,7 @@ void write_boolean(RespWriter& out, bool value) {
 
 void write_value(lua_State* state, RespWriter& out, int depth) {
   const int index = lua_gettop(state);
-  make_room(out, 0);
+  charge_reply_bytes(out, 0);
   if (depth >= kNestingMax || !lua_checkstack(state, 6)) {
     out.error("ERR reached lua stack limit");
   } else {

@@ -30,7 +30,7 @@ bool waits_for_the_node(Argv argv, const ClientState& client) {
 }
 
 // The parser takes no part of an unfinished command out of the input, which the next session reads from its start.
-ParserLimits leaving_input(ParserLimits limits) {
+ParserLimits non_consuming_limits(ParserLimits limits) {
   limits.long_arguments = std::numeric_limits<size_t>::max();
   return limits;
 }
@@ -58,7 +58,7 @@ InfoSections LoadingSink::info_sections() const {
 }
 
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
-    : session_(id, sink, options), parser_(leaving_input(options.limits.parser)) {}
+    : session_(id, sink, options), parser_(non_consuming_limits(options.limits.parser)) {}
 
 void LoadingSession::on_input(std::string_view bytes) {
   input_ += bytes;

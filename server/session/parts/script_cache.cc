@@ -10,7 +10,7 @@ namespace cairn::server {
 Result<const ScriptCache::Script*> ScriptCache::add(std::string_view text, bool loaded) {
   if (text.size() > kTextBytesMax) return Error{ErrorCode::kInvalidArgument, std::string(kTooLong)};
   if (const auto known = by_text_.find(text); known != by_text_.end())
-    return use(known->second, loaded || known->second->loaded);
+    return move_to_front(known->second, loaded || known->second->loaded);
   CAIRN_TRY(const uint8_t flags, lua::check_script(text));
   std::string sha = lua::sha1_hex(text);
   if (by_sha_.contains(sha)) return Error{ErrorCode::kAlreadyExists, "ERR another script has the same SHA-1"};
@@ -19,11 +19,11 @@ Result<const ScriptCache::Script*> ScriptCache::add(std::string_view text, bool 
   const Script& script =
       own.scripts.emplace_front(Script{std::move(sha), SharedBytes(std::string(text)), flags, loaded});
   by_sha_[script.sha] = by_text_[script.text.view()] = own.scripts.begin();
-  return use(own.scripts.begin(), loaded);
+  return move_to_front(own.scripts.begin(), loaded);
 }
 
 // The script moves to the front of that kind, and pushes out what is too much there.
-const ScriptCache::Script* ScriptCache::use(Place script, bool loaded) {
+const ScriptCache::Script* ScriptCache::move_to_front(Place script, bool loaded) {
   Kind& from = kind(std::exchange(script->loaded, loaded));
   Kind& to = kind(loaded);
   to.scripts.splice(to.scripts.begin(), from.scripts, script);
@@ -40,7 +40,7 @@ const ScriptCache::Script* ScriptCache::use(Place script, bool loaded) {
 const ScriptCache::Script* ScriptCache::find(std::string_view sha) {
   auto found = by_sha_.find(sha);
   if (found == by_sha_.end() && sha.size() == 40) found = by_sha_.find(ascii_lower(sha));
-  return found == by_sha_.end() ? nullptr : use(found->second, found->second->loaded);
+  return found == by_sha_.end() ? nullptr : move_to_front(found->second, found->second->loaded);
 }
 
 }  // namespace cairn::server

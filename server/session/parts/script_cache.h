@@ -46,7 +46,7 @@ class ScriptCache {
 
   Kind& kind(bool loaded) { return loaded ? loaded_ : evaluated_; }
   Result<const Script*> add(std::string_view text, bool loaded);
-  const Script* use(Place script, bool loaded);
+  const Script* move_to_front(Place script, bool loaded);
 
   Kind loaded_, evaluated_;
   std::unordered_map<std::string_view, Place> by_sha_, by_text_;

@@ -71,7 +71,7 @@ std::optional<acl::Denial> authorize_among(const KeyspaceChoices& keyspaces, std
   return acl::authorize(selectors, command, ConnectionContext(keyspaces, selected));
 }
 
-void AccessGuard::become(std::shared_ptr<const acl::User> user, bool authenticated) {
+void AccessGuard::switch_user(std::shared_ptr<const acl::User> user, bool authenticated) {
   Login& login = client_.login;
   login.user = std::move(user);
   login.generation = users_.generation();
@@ -83,8 +83,8 @@ void AccessGuard::begin() {
   Login& login = client_.login;
   const auto named = login.certificate_name.empty() ? nullptr : users_.table()->find(login.certificate_name);
   const auto& usual = users_.table()->default_user();
-  named != nullptr && named->enabled ? become(named, true)
-                                     : become(usual, usual->enabled && usual->is_open(passwords_));
+  named != nullptr && named->enabled ? switch_user(named, true)
+                                     : switch_user(usual, usual->enabled && usual->is_open(passwords_));
   login.password_hash.clear();
   login.provisional = users_.store == nullptr || (users_.in_doubt() && !users_.store->has_lease());
 }
@@ -100,7 +100,7 @@ bool AccessGuard::enter(std::string_view name, const std::string& password_hash)
   // An unknown user takes as long as `default`, so that the time does not tell which ones exist.
   if (!(user != nullptr ? user : users_.table()->default_user())->accepts(password_hash, passwords_) || user == nullptr)
     return false;
-  become(user, true);
+  switch_user(user, true);
   client_.login.password_hash = password_hash;
   return true;
 }
@@ -109,7 +109,7 @@ bool AccessGuard::follow_table() {
   const Login& login = client_.login;
   auto user = client_.of_node ? login.user : users_.table()->find(login.user->name);
   if (user == nullptr || user->born != login.user->born) return false;
-  become(std::move(user), client_.authenticated);
+  switch_user(std::move(user), client_.authenticated);
   return true;
 }
 

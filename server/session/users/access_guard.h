@@ -43,7 +43,7 @@ class AccessGuard {
 
  private:
   bool enter(std::string_view name, const std::string& password_hash);
-  void become(std::shared_ptr<const acl::User> user, bool authenticated);
+  void switch_user(std::shared_ptr<const acl::User> user, bool authenticated);
 
   ClientState& client_;
   const Users& users_;

@@ -19,7 +19,7 @@ constexpr uint64_t kRoundBytes = 4U << 20;
 constexpr useconds_t kIdleUs = 2000;
 
 // Errors with kNotFound ask for a new full copy. Other parts have that code for other reasons.
-Result<void> without_new_copy(Result<void> done) {
+Result<void> suppress_full_resync(Result<void> done) {
   if (!done && done.error().code == ErrorCode::kNotFound) done.error().code = ErrorCode::kUnsupported;
   return done;
 }
@@ -101,7 +101,7 @@ class ShardFeed final : private Sink {
     Result<void> read;
     const Result<void> done =
         read_rdb(spool_.reader(0, spool_.state().copy_bytes, read), job_.facts.piece_bytes(), sink);
-    return without_new_copy(read ? done : read);
+    return suppress_full_resync(read ? done : read);
   }
 
   Result<void> take(const Piece& /*piece*/) override { return {}; }  // only commands come here
@@ -114,8 +114,8 @@ class ShardFeed final : private Sink {
     if (replay_action.kind == kSwap || flushes_slots(command) ||
         (!whole_source_ && (replay_action.kind == kFlush || replay_action.kind == kFlushAll)))
       return Error{ErrorCode::kNotFound, "the source has run " + shown(command.words[0])};
-    CAIRN_TRY_VOID(without_new_copy(survey_.check(command, replay_action)));
-    return without_new_copy(replay_.apply(command, replay_action, kCommandPositions + command.offset));
+    CAIRN_TRY_VOID(suppress_full_resync(survey_.check(command, replay_action)));
+    return suppress_full_resync(replay_.apply(command, replay_action, kCommandPositions + command.offset));
   }
 
   const LiveJob& job_;
@@ -149,14 +149,15 @@ class LiveImport {
     CAIRN_TRY_VOID(following.flush({}, 1));  // if it was interrupted while it began again
     CAIRN_TRY_VOID(check_databases(following));
     bool fits = true;
-    for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == run_of(following, i);
+    for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == spool_run_id(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
     for (;; fits = false) {
       if (!why.empty()) {
         job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
         CAIRN_TRY_VOID(following.begin_again());
       }
-      for (size_t i = 0; !fits && i < shards_.size(); ++i) CAIRN_TRY_VOID(spools_[i]->reset(run_of(following, i)));
+      for (size_t i = 0; !fits && i < shards_.size(); ++i)
+        CAIRN_TRY_VOID(spools_[i]->reset(spool_run_id(following, i)));
       const Result<void> done = follow_past_refusals(following);
       if (done) break;
       if (done.error().code != ErrorCode::kNotFound) return done.error();
@@ -197,7 +198,7 @@ class LiveImport {
   }
 
   // With all that the positions depend on.
-  std::string run_of(const ImportProgress& following, size_t shard) const {
+  std::string spool_run_id(const ImportProgress& following, size_t shard) const {
     std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
     const TargetFacts &limits = job_.facts, usual;
     if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)

@@ -30,7 +30,7 @@ Result<size_t> ImportProgress::abort_all(Target& target) {
   std::set<std::string> ids;
   for (const auto& [number, database] : all) {
     if (!database.import.empty() && ids.insert(database.import).second)
-      CAIRN_TRY_VOID(ImportProgress(target, "").order(0, {"CAIRN.IMPORT", "END", database.import}));
+      CAIRN_TRY_VOID(ImportProgress(target, "").call_checked(0, {"CAIRN.IMPORT", "END", database.import}));
   }
   return ids.size();
 }
@@ -49,7 +49,7 @@ Result<ImportProgress> ImportProgress::open(Target& target, const std::string& n
   return own;
 }
 
-Result<void> ImportProgress::order(uint64_t database, std::initializer_list<std::string_view> words) {
+Result<void> ImportProgress::call_checked(uint64_t database, std::initializer_list<std::string_view> words) {
   CAIRN_TRY(const std::string reply, target_->call(database, words));
   CAIRN_TRY_VOID(leaves_of(reply));
   return {};
@@ -80,7 +80,7 @@ Result<void> ImportProgress::check(uint64_t database) {
 Result<void> ImportProgress::attach(uint64_t database) {
   if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
   CAIRN_TRY_VOID(check(database));
-  CAIRN_TRY_VOID(order(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
+  CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
   CAIRN_TRY(databases_, databases_of(*target_));
   return {};
 }
@@ -130,7 +130,7 @@ Result<std::string> ImportProgress::change_index(uint64_t database, std::span<co
 // Under another id the rows of the slots count as empty, and commands that are still on their way are refused.
 Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
   std::string id = fmt::format("{}@{}", run, passed);
-  CAIRN_TRY_VOID(order(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
+  CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
   for (auto& [number, database] : databases_) database.import = database.import == id_ ? id : database.import;
   std::tie(run_, id_, passed_) = std::tuple(std::move(run), std::move(id), passed);
   previous_.clear();
@@ -143,7 +143,7 @@ Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t po
   CAIRN_TRY_VOID(rename(run_, position - 1));
   for (const auto& [number, one] : databases_) {
     if (one.import == id_ && database.value_or(number) == number)
-      CAIRN_TRY_VOID(order(number, {"CAIRN.IMPORT", "FLUSH", id_}));
+      CAIRN_TRY_VOID(call_checked(number, {"CAIRN.IMPORT", "FLUSH", id_}));
   }
   return rename(run_, position);
 }
@@ -162,6 +162,6 @@ Result<void> ImportProgress::check_still_followed() {
   return {};
 }
 
-Result<void> ImportProgress::end() { return order(0, {"CAIRN.IMPORT", "END", id_}); }
+Result<void> ImportProgress::end() { return call_checked(0, {"CAIRN.IMPORT", "END", id_}); }
 
 }  // namespace cairn::server::transfer

@@ -63,7 +63,7 @@ class ImportProgress {
 
  private:
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
-  Result<void> order(uint64_t database, std::initializer_list<std::string_view> words);
+  Result<void> call_checked(uint64_t database, std::initializer_list<std::string_view> words);
   Result<void> rename(std::string run, uint64_t passed);
   void note_error(WriteId write, std::string_view error);
 

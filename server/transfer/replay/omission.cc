@@ -68,7 +68,7 @@ class Omission {
     if (is_one_of(spec_.name, {"DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ"})) return pass_on();
     if (deletes_document() && (is_left_out(words_[1]) || !objection.empty())) return forget_document();
     if (is_one_of(spec_.name, {"RENAME", "RENAMENX", "COPY"}) && (!objection.empty() || is_left_out(words_[1])))
-      return hand_on_reason(objection);
+      return leave_out_destination(objection);
     if (!objection.empty()) return leave_out_written_keys(objection);
     if (!reads_left_out_key()) return pass_on();
     if (spec_.name == "TS.MADD") return without_left_out_series();
@@ -119,7 +119,7 @@ class Omission {
     return std::move(words_);
   }
 
-  Words hand_on_reason(const std::string& objection) {
+  Words leave_out_destination(const std::string& objection) {
     const std::string* known = left_out_.reason(database_, words_[1]);
     std::string reason = known != nullptr ? *known : objection;
     if (spec_.name != "COPY") left_out_.remove(database_, words_[1]);

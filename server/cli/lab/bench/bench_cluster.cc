@@ -75,7 +75,7 @@ Result<void> BenchCluster::start_nodes() {
   CAIRN_TRY_VOID(rig_->start());
   const RigNode* dead = rig_->first_dead();
   if (dead == nullptr && !LabCluster::interrupted()) return {};
-  Error error = gave_up("the nodes");
+  Error error = timeout_error("the nodes");
   if (dead != nullptr && dead->process.exit_code() == kExitInUse) error.code = ErrorCode::kInUse;
   return error;
 }
@@ -138,7 +138,7 @@ Result<std::string> BenchCluster::metrics() {
   std::string pages;
   for (const RigNode& node : rig_->nodes()) {
     const HttpAnswer answer = rig_->ask(node, bench_call("GET", "/metrics"));
-    if (answer.status != 200) return gave_up(fmt::format("the metrics of node {}", node.number));
+    if (answer.status != 200) return timeout_error(fmt::format("the metrics of node {}", node.number));
     pages += answer.body;
   }
   return pages;
@@ -146,19 +146,20 @@ Result<std::string> BenchCluster::metrics() {
 
 Result<void> BenchCluster::wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit) {
   if (rig_->run_until(condition, limit)) return {};
-  return gave_up(what);
+  return timeout_error(what);
 }
 
 // For questions that take time themselves, and while all nodes should run.
 Result<void> BenchCluster::poll(const std::function<bool()>& question, std::string_view what) {
   const Instant end = rig_->now() + kBenchPatience;
   while (!question()) {
-    if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond)) return gave_up(what);
+    if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond))
+      return timeout_error(what);
   }
   return {};
 }
 
-Error BenchCluster::gave_up(std::string_view what) const {
+Error BenchCluster::timeout_error(std::string_view what) const {
   std::string text = fmt::format("waited in vain for {}", what);
   if (const RigNode* dead = rig_->first_dead())
     text += fmt::format("; node {} has ended with {}", dead->number, dead->process.ending());

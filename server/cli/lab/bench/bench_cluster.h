@@ -45,7 +45,7 @@ class BenchCluster {
   Result<void> create(const BenchKeyspace& keyspace);
   bool is_at_rest();
   Result<void> poll(const std::function<bool()>& question, std::string_view what);
-  Error gave_up(std::string_view what) const;
+  Error timeout_error(std::string_view what) const;
 
   BenchLayout layout_;
   std::unique_ptr<DemoClusterDirectory> files_;

@@ -27,12 +27,12 @@ namespace {
 constexpr int kExitBenchInterrupted = 130;
 
 // On standard error, which may be gone.
-void tell_of_bench(const std::string& text) {
+void print_bench_message(const std::string& text) {
   (void)std::fputs(("cairnd bench: " + terminal_text(text) + "\n").c_str(), stderr);
 }
 
 int refuse_bench(const Error& error) {
-  tell_of_bench(LabCluster::interrupted() ? "interrupted" : error.message);
+  print_bench_message(LabCluster::interrupted() ? "interrupted" : error.message);
   return LabCluster::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
 }
 
@@ -57,7 +57,7 @@ int show_report(const CliInput& input, const BenchReport& report) {
     file << report.json;
     file.close();
     saved = !file.fail();
-    if (!saved) tell_of_bench(fmt::format("--out '{}': {}", input.text("--out"), std::strerror(errno)));
+    if (!saved) print_bench_message(fmt::format("--out '{}': {}", input.text("--out"), std::strerror(errno)));
   }
   const bool printed = std::fputs((input.has("--json") ? report.json : report.text).c_str(), stdout) >= 0;
   return saved && printed && std::fflush(stdout) == 0 ? kExitClean : kExitRunTime;
@@ -73,7 +73,7 @@ BenchMachine this_machine() {
 }
 
 // A closed terminal or pipe must not leave the directory of a cluster behind. The rig takes SIGINT and SIGTERM.
-void end_in_order() {
+void set_up_signals_for_cleanup() {
   (void)std::signal(SIGPIPE, SIG_IGN);
   const auto as_sigterm = [](int /*signal*/) { (void)std::raise(SIGTERM); };
   if (std::signal(SIGHUP, as_sigterm) == SIG_IGN) (void)std::signal(SIGHUP, SIG_IGN);  // nohup
@@ -84,10 +84,10 @@ Result<BenchReport> bench_protocols(const CliInput& input) {
   CAIRN_TRY_VOID(check_out_file(input));
   const std::map<std::string_view, decltype(&measure_speed)> parts{
       {"speed", measure_speed}, {"neighbours", measure_neighbours}, {"kills", measure_kills}, {"cuts", measure_cuts}};
-  end_in_order();
+  set_up_signals_for_cleanup();
   BenchScores scores;
   for (size_t i = 0; i < plan.parts.size(); ++i) {
-    tell_of_bench(fmt::format("{} ({} of {})", plan.parts[i], i + 1, plan.parts.size()));
+    print_bench_message(fmt::format("{} ({} of {})", plan.parts[i], i + 1, plan.parts.size()));
     const Result<void> measured = parts.at(plan.parts[i])(plan, scores);
     if (!measured) return with_context(measured.error(), plan.parts[i]);
   }

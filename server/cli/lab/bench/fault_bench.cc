@@ -30,12 +30,12 @@ class FaultRound {
     CAIRN_TRY_VOID(connect());
     const Instant began = rig_.now();
     for (FaultProbes& clients : witnesses_) clients.start();
-    CAIRN_TRY_VOID(pass(kBeforeFault));
+    CAIRN_TRY_VOID(run_cluster_for(kBeforeFault));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kStruck, began, kWritesBeforeFault, "before the fault"));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, began, kWritesBeforeFault, "before the fault"));
-    CAIRN_TRY_VOID(strike());
+    CAIRN_TRY_VOID(inject_fault());
     for (FaultProbes& clients : witnesses_) clients.add_writer();
-    CAIRN_TRY_VOID(pass(kFaultLasts));
+    CAIRN_TRY_VOID(run_cluster_for(kFaultLasts));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
     for (FaultProbes& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
@@ -69,7 +69,7 @@ class FaultRound {
     return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::connecting); }, "connections");
   }
 
-  Result<void> strike() {
+  Result<void> inject_fault() {
     CAIRN_TRY_VOID(fault_ == BenchFault::kKill
                        ? rig_.switch_node(NodeSwitch::kKill, node(0).number)
                        : rig_.change_links({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
@@ -77,7 +77,7 @@ class FaultRound {
     return {};
   }
 
-  Result<void> pass(Duration time) {
+  Result<void> run_cluster_for(Duration time) {
     if (rig_.run_for(time)) return {};
     return Error{ErrorCode::kUnavailable, "interrupted"};
   }

@@ -11,7 +11,7 @@ namespace {
 using RoundScores = std::map<std::string_view, std::map<std::string, std::vector<double>>>;  // by keyspace and field
 
 // Each round has another order, because a keyspace leaves flushes and compactions to the one behind it.
-std::vector<BenchKeyspace> in_turn(std::vector<BenchKeyspace> keyspaces, unsigned round) {
+std::vector<BenchKeyspace> order_for_round(std::vector<BenchKeyspace> keyspaces, unsigned round) {
   SeededRandom random(round);
   for (size_t i = keyspaces.size(); i > 1; --i) std::swap(keyspaces[i - 1], keyspaces[random.below(i)]);
   return keyspaces;
@@ -66,7 +66,7 @@ Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
   CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
   RoundScores rounds;
   for (unsigned round = 0; round < plan.rounds; ++round) {
-    for (const BenchKeyspace& keyspace : in_turn(plan.keyspaces, round)) {
+    for (const BenchKeyspace& keyspace : order_for_round(plan.keyspaces, round)) {
       CAIRN_TRY(const KeyspaceScores measured, speed_round(cluster, keyspace, plan.round, round));
       for (const auto& [field, value] : measured) rounds[keyspace.name][field].push_back(value);
     }
@@ -95,7 +95,7 @@ Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
   CAIRN_TRY(const SetFigures highest, highest_load(cluster, kBenchBaseline.name, plan.round, 0));
   std::map<std::string_view, std::vector<double>> p99s;
   for (unsigned round = 0; round < plan.rounds; ++round) {
-    for (const BenchKeyspace& keyspace : in_turn(keyspaces, round)) {
+    for (const BenchKeyspace& keyspace : order_for_round(keyspaces, round)) {
       CAIRN_TRY(const double p99, p99_beside(cluster, keyspace.name, plan.round, highest.per_second / 10, round));
       p99s[keyspace.name].push_back(p99);
     }

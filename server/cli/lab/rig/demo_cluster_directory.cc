@@ -23,7 +23,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Error wrong_demo(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+Error demo_usage_error(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
 unsigned port_of(const std::string& address) {
   return static_cast<unsigned>(std::strtoul(address.c_str() + address.rfind(':') + 1, nullptr, 10));
@@ -87,14 +87,14 @@ fs::path DemoClusterDirectory::file(unsigned i) const { return dir_ / fmt::forma
 
 Result<void> DemoClusterDirectory::resume() {
   const auto first = config::load({file(1).string(), {}, {}});
-  if (!first) return wrong_demo(first.error().message);
+  if (!first) return demo_usage_error(first.error().message);
   count_ = 1;
   while (fs::exists(file(count_ + 1))) ++count_;
   port_ = port_of(first->first_client_listen());
   sharding_ = first->node.whole ? "whole" : "hash";
   const auto same = [&](const char* what, const auto& asked, const auto& is) -> Result<void> {
     if (!asked || *asked == is) return {};
-    return wrong_demo(fmt::format("{} holds a demo with --{} {}, not {}", dir_.string(), what, is, *asked));
+    return demo_usage_error(fmt::format("{} holds a demo with --{} {}, not {}", dir_.string(), what, is, *asked));
   };
   CAIRN_TRY_VOID(same("nodes", options_.nodes, count_));
   CAIRN_TRY_VOID(same("port", options_.port, port_));
@@ -102,18 +102,19 @@ Result<void> DemoClusterDirectory::resume() {
 }
 
 Result<void> DemoClusterDirectory::check_options() const {
-  if (count_ < 1 || count_ > 100) return wrong_demo("--nodes must be in [1, 100]");
-  if (options_.lab && count_ > kLabNodesMax) return wrong_demo(fmt::format("a lab has at most {} nodes", kLabNodesMax));
+  if (count_ < 1 || count_ > 100) return demo_usage_error("--nodes must be in [1, 100]");
+  if (options_.lab && count_ > kLabNodesMax)
+    return demo_usage_error(fmt::format("a lab has at most {} nodes", kLabNodesMax));
   if (port_ < 1 || uint64_t{port_} + (options_.lab ? kDemoLabPorts : kDemoAdminPorts) + count_ > 65535)
-    return wrong_demo("--port must leave room for the peer and admin ports");
-  if (sharding_ != "hash" && sharding_ != "whole") return wrong_demo("--sharding must be hash or whole");
+    return demo_usage_error("--port must leave room for the peer and admin ports");
+  if (sharding_ != "hash" && sharding_ != "whole") return demo_usage_error("--sharding must be hash or whole");
   if (!std::ranges::all_of(options_.sites, is_site_name)) {
-    return wrong_demo(
+    return demo_usage_error(
         "--sites takes names like east,west: each a letter, and up to 31 further letters, digits, - and _");
   }
   const auto sets_scale = [](const auto& setting) { return setting.first == "storage.compaction_scale"; };
   if (options_.lab && std::ranges::any_of(options_.settings, sets_scale))
-    return wrong_demo("a lab sets storage.compaction_scale itself, for its experiments: leave it out, or --lab");
+    return demo_usage_error("a lab sets storage.compaction_scale itself, for its experiments: leave it out, or --lab");
   const std::optional<unsigned> taken = taken_demo_port(port_, count_, options_.lab);
   if (!taken) return {};
   const char* advice = resumed_ ? "end it, or start another demo with --dir and --port" : "end it, or choose --port";
@@ -135,7 +136,7 @@ Result<void> DemoClusterDirectory::prepare() {
     std::error_code error;
     std::string pattern = (fs::temp_directory_path(error) / "cairn-demo-XXXXXX").string();
     if (error || ::mkdtemp(pattern.data()) == nullptr)
-      return wrong_demo("no temporary directory: " + (error ? error.message() : std::strerror(errno)));
+      return demo_usage_error("no temporary directory: " + (error ? error.message() : std::strerror(errno)));
     dir_ = pattern;
     temporary_ = true;
   }
@@ -153,13 +154,13 @@ Result<void> DemoClusterDirectory::write_file(unsigned i) const {
   const std::string path = file(i).string();
   std::error_code error;
   fs::create_directories(file(i).parent_path(), error);
-  if (error) return wrong_demo(file(i).parent_path().string() + ": " + error.message());
+  if (error) return demo_usage_error(file(i).parent_path().string() + ": " + error.message());
   YAML::Node root(YAML::NodeType::Map);
   if (resumed_) {
     try {
       root = YAML::LoadFile(path);
     } catch (const YAML::Exception& e) {
-      return wrong_demo(path + ": " + e.what());
+      return demo_usage_error(path + ": " + e.what());
     }
   } else {
     set_yaml(root, "data_dir", "data");
@@ -185,10 +186,10 @@ Result<void> DemoClusterDirectory::write_file(unsigned i) const {
   std::ofstream out(path);
   out << root << "\n";
   out.close();
-  if (!out) return wrong_demo(path + ": cannot be written");
+  if (!out) return demo_usage_error(path + ": cannot be written");
   if (const auto checked = config::load({path, {}, {}}); !checked) {
     if (!resumed_) fs::remove(path, error);
-    return wrong_demo(checked.error().message);
+    return demo_usage_error(checked.error().message);
   }
   return {};
 }
@@ -207,7 +208,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
   const std::string site = std::ranges::min_element(nodes_, {}, nodes_in_site)->site;
   std::error_code error;
   fs::create_directories(file(number).parent_path(), error);
-  Result<void> made = wrong_demo(file(number).string() + ": cannot be written");
+  Result<void> made = demo_usage_error(file(number).string() + ": cannot be written");
   try {
     const YAML::Node root = YAML::LoadFile(file(1).string());
     set_yaml(root, "data_dir", "data");
@@ -219,7 +220,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
     if (!site.empty()) set_yaml(root, "cluster.zone", site);
     if (std::ofstream(file(number)) << root << "\n" << std::flush) made = read_node(number);
   } catch (const YAML::Exception& e) {
-    made = wrong_demo(file(1).string() + ": " + e.what());
+    made = demo_usage_error(file(1).string() + ": " + e.what());
   }
   if (!made) {
     fs::remove(file(number), error);
@@ -232,9 +233,9 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
 // The nodes inherit the environment: what it says holds for all of them.
 Result<void> DemoClusterDirectory::read_node(unsigned i) {
   const auto loaded = config::load({file(i).string(), {}, process_environment()});
-  if (!loaded) return wrong_demo(loaded.error().message);
+  if (!loaded) return demo_usage_error(loaded.error().message);
   if (options_.lab && loaded->tls.peer_step >= config::PeerTls::kDial)
-    return wrong_demo("a lab reads who dials whom, so its nodes must dial plain: add --peer.tls=accept");
+    return demo_usage_error("a lab reads who dials whom, so its nodes must dial plain: add --peer.tls=accept");
   if (!loaded->has_plain_port()) ca_file_ = tls_files_of(loaded->tls, TlsUse::kClient).ca;
   for (const char* own : {"data_dir", "client.listen", "client.tls_listen", "peer.listen", "admin.listen",
                           "peer.advertise", "client.cluster_listen", "client.sentinel_listen"}) {
@@ -242,7 +243,7 @@ Result<void> DemoClusterDirectory::read_node(unsigned i) {
     if (std::string_view(own) == "client.cluster_listen" && !config::is_address(loaded->client_cluster_listen))
       continue;
     if (count_ == 1 || !origin.starts_with("environment ")) continue;
-    return wrong_demo(fmt::format("{} is set, and every node needs a `{}` of its own: unset it", origin, own));
+    return demo_usage_error(fmt::format("{} is set, and every node needs a `{}` of its own: unset it", origin, own));
   }
   const uint64_t share = *config::memory_budget_bytes("auto", machine_memory()) / count_ >> 20 << 20;
   token_ = loaded->admin_token;

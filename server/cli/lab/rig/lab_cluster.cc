@@ -25,7 +25,7 @@ std::atomic<bool> g_interrupted = false;
 void on_interrupt(int /*signal*/) { g_interrupted = true; }
 
 // 0: not yet.
-uint64_t joined_as(const DemoNode& node) {
+uint64_t stored_node_id(const DemoNode& node) {
   const auto disk = storage::make_real_file_system();
   SeededRandom unused(0);  // for a directory without an identity
   bool fresh = false;
@@ -55,11 +55,11 @@ LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
   action.sa_handler = on_interrupt;
   ::sigaction(SIGINT, &action, nullptr);
   ::sigaction(SIGTERM, &action, nullptr);
-  for (const DemoNode& place : files.nodes()) enlist(place, nodes_.size() + 1);
+  for (const DemoNode& place : files.nodes()) register_node(place, nodes_.size() + 1);
   watch();
 }
 
-void LabCluster::enlist(const DemoNode& place, uint64_t number) {
+void LabCluster::register_node(const DemoNode& place, uint64_t number) {
   const size_t i = nodes_.size();
   nodes_.push_back({.place = place, .number = number});
   if (!files_.options().lab) return;
@@ -131,7 +131,7 @@ Result<void> LabCluster::start(const Tell& started) {
   for (RigNode& node : nodes_) {
     CAIRN_TRY_VOID(spawn(node));
     uint64_t number = 0;
-    while ((number = joined_as(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
+    while ((number = stored_node_id(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
     }
     if (number != 0) node.number = number;
     links_.add_node(node.number, node.place.site);
@@ -203,7 +203,7 @@ void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
   if (joining_) return done(Error{ErrorCode::kUnavailable, "the node that was added last has not joined yet"});
   const Result<DemoNode> place = files.add_node();
   if (!place) return done(place.error());
-  enlist(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
+  register_node(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
   const Result<void> spawned = spawn(nodes_.back());
   joining_ = true;
   if (!spawned) std::exchange(done, {})(spawned.error());
@@ -213,7 +213,7 @@ void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
 // The number of the last node is a guess until the cluster has given it one, for somebody may have added one by hand.
 void LabCluster::await_join(Instant answer_by, Added done) {
   RigNode& node = nodes_.back();
-  if (const uint64_t number = joined_as(node.place); number != 0) {
+  if (const uint64_t number = stored_node_id(node.place); number != 0) {
     node.number = number;
     links_.add_node(number, node.place.site);
     joining_ = false;

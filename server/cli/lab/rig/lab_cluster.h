@@ -74,7 +74,7 @@ class LabCluster {
 
  private:
   struct Runtime;
-  void enlist(const DemoNode& place, uint64_t number);
+  void register_node(const DemoNode& place, uint64_t number);
   void await_join(Instant answer_by, Added done);
   Result<void> spawn(RigNode& node);
   void disconnect(RigNode& node);

@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-Error wrong_link(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+Error invalid_link_error(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
 std::string link_effect(const LinkChange& change, size_t count, std::string_view where) {
   const std::string links = fmt::format("{} {}{}", count, count == 1 ? "link" : "links", where);
@@ -46,8 +46,8 @@ Result<LinkFaultRules::Side> LinkFaultRules::side(std::string_view word, bool si
   }
   if (!found.nodes.empty()) return found;
   constexpr size_t kQuotedMax = 64;
-  return wrong_link(fmt::format("there is no {} '{}'; {}", site_only ? "site" : "node or site",
-                                word.substr(0, kQuotedMax), choices(site_only)));
+  return invalid_link_error(fmt::format("there is no {} '{}'; {}", site_only ? "site" : "node or site",
+                                        word.substr(0, kQuotedMax), choices(site_only)));
 }
 
 LinkFaultRules::Side LinkFaultRules::others(const Side& side) const {
@@ -86,12 +86,13 @@ void LinkFaultRules::change_links(const std::vector<Pair>& pairs, const LinkChan
 
 Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
   const bool parts = change.kind == LinkChange::Kind::kPart, delays = change.kind == LinkChange::Kind::kDelay;
-  if (change.delay_ms > kLinkDelayMsMax) return wrong_link(fmt::format("a delay is at most {} ms", kLinkDelayMsMax));
+  if (change.delay_ms > kLinkDelayMsMax)
+    return invalid_link_error(fmt::format("a delay is at most {} ms", kLinkDelayMsMax));
   if (change.a.empty()) {
     if (parts || change.kind == LinkChange::Kind::kCut || !change.b.empty())
-      return wrong_link("the first side is missing; " + choices(parts));
+      return invalid_link_error("the first side is missing; " + choices(parts));
     const std::vector<Pair> pairs = all_pairs(delays);
-    if (delays && pairs.empty()) return wrong_link("all nodes are in one site: name the nodes");
+    if (delays && pairs.empty()) return invalid_link_error("all nodes are in one site: name the nodes");
     change_links(pairs, change);
     return link_effect(change, pairs.size(), delays ? " between sites" : "");
   }
@@ -105,7 +106,7 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
   }
   const std::string where = change.one_way ? fmt::format(" in the direction from {} to {}", a.name, b.name)
                                            : fmt::format(" between {} and {}", a.name, b.name);
-  if (pairs.empty()) return wrong_link("there is no link" + where);
+  if (pairs.empty()) return invalid_link_error("there is no link" + where);
   change_links({pairs.begin(), pairs.end()}, change);
   return link_effect(change, pairs.size(), where);
 }

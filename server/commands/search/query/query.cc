@@ -15,7 +15,7 @@ Lookup numbers_lookup(const Clause& clause) {
   return from < to ? Lookup{Lookup::Kind::kInterval, from, to} : Lookup{Lookup::Kind::kEither};
 }
 
-bool names_nothing(const Lookup& lookup) { return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty(); }
+bool is_empty_lookup(const Lookup& lookup) { return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty(); }
 
 // A field of a hash has one number, which must lie in all intervals: `@n>5 @n<9` needs only what they share.
 void join_intervals(const Definition& index, std::vector<Lookup>& parts) {
@@ -47,7 +47,7 @@ Lookup joined_lookup(const Definition& index, const Clause& clause, Lookup::Kind
   if (kind == Lookup::Kind::kEach && !index.on_json) join_intervals(index, whole.parts);
   const size_t open = std::erase_if(whole.parts, [](const Lookup& part) { return part.kind == Lookup::Kind::kAll; });
   if (kind == Lookup::Kind::kEither ? open > 0 : whole.parts.empty()) return {};
-  if (std::ranges::any_of(whole.parts, names_nothing)) return {Lookup::Kind::kEither};
+  if (std::ranges::any_of(whole.parts, is_empty_lookup)) return {Lookup::Kind::kEither};
   if (whole.parts.size() == 1) return std::move(whole.parts[0]);
   return whole;
 }

@@ -23,7 +23,7 @@ constexpr double kRoundingOfDistance = 1e-9;
 
 #if defined(__aarch64__)
 // Every ARM64 CPU has NEON, but GCC does not use it for the plain loop at -O2. Two sums keep two multipliers busy.
-int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t groups) {
+int32_t portable_inner_product(const int16_t* a, const int16_t* b, size_t groups) {
   constexpr size_t kLanes = 8;
   int32x4_t low = vdupq_n_s32(0), high = low;
   for (size_t i = 0; i < groups * kCodesAtOnce; i += kLanes) {
@@ -41,7 +41,7 @@ int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t grou
   return sum;
 }
 
-int32_t product_on_any_processor(const int16_t* a, const int16_t* b, size_t groups) {
+int32_t portable_inner_product(const int16_t* a, const int16_t* b, size_t groups) {
   return sum_of_products(a, b, groups);
 }
 #endif
@@ -56,7 +56,7 @@ auto fastest_product() {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2")) return &product_with_avx2;
 #endif
-  return &product_on_any_processor;
+  return &portable_inner_product;
 }
 
 template <class Element>
