@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kClockReportHolds = 5 * kSecond;
-// Reports that were long under way look like clocks that are behind. Fresh ones follow within this time.
+// Delayed reports look like clocks that are behind. Fresh reports arrive within this time.
 constexpr Duration kOutvotedAfter = 3 * kSecond;
 }  // namespace
 
@@ -32,7 +32,8 @@ void ClusterWallClock::compare_clocks(int64_t own, Instant now) {
   if (alone_ || agree(own, majority ? middle : kept)) kept = own;
   const bool contradicted = !agree(kept, middle);
   contradicted_since_ = majority && contradicted ? std::min(contradicted_since_, now) : kNever;
-  // After a start it has only its clock. In doubt it takes the earlier time, which deletes nothing.
+  // A node that has just started knows only its own clock. If the clocks disagree, it takes the earlier time, so that
+  // no key expires too soon.
   const bool yields = ever_confirmed_ ? majority && now - contradicted_since_ >= kOutvotedAfter
                                       : majority || (middle < kept && middle != own);
   if (contradicted && yields) kept = middle;

@@ -13,7 +13,7 @@
 namespace cairn::server {
 
 // Keeps each wall clock as its distance from this node's monotonic clock, which never steps. So a step of the node's
-// own wall clock shows at once, and the time can go on without that clock.
+// own wall clock shows at once, and the time can continue without that clock.
 class ClusterWallClock {
  public:
   static constexpr int64_t kToleranceMs = 2000;  // Two clocks agree if they differ by no more than this.

@@ -1,5 +1,6 @@
-// Work of the node's own on the rows of a convergent range. A step runs like a command on one key: it waits for rows
-// and for memory, its effects go into the log, and its end is told when what it has seen and written is durable.
+// Internal operations (steps) on the rows of an eventually consistent range. A step runs like a command on one key: it
+// waits for rows and memory, and its writes go into the log. It completes when all that it has read and written is
+// durable.
 #pragma once
 
 #include <cstdint>

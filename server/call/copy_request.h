@@ -43,7 +43,7 @@ struct CopyRequest {
   bool with_local = false;  // The command is WAITAOF, whose reply counts the local disk too.
   int64_t followers = 0;
   uint64_t timeout_ms = 0;
-  int64_t certain = 0;  // So many followers are known to have every acknowledged write.
+  int64_t certain = 0;  // This many followers are known to have every acknowledged write.
   bool early = false;   // The connection's writes may not be committed yet.
   bool needs_local = false;
 

@@ -9,7 +9,7 @@ constexpr char kMarkAnswerTag = 'M';
 constexpr std::string_view kMarkRows = "\xff\xff\xff\xff\x10";
 constexpr size_t kMarkBytesMax = 40;
 
-// The TransactionParticipant answers them.
+// Makes the spec of a snapshot step. The leader's TransactionParticipant answers these steps.
 constexpr CommandSpec cut_step(std::string_view name, StepKind kind) {
   CommandSpec spec = internal_command(name, TransactionStep::kWords, kReadOnly | kForRange, nullptr);
   spec.step_kind = kind;

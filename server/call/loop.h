@@ -20,7 +20,7 @@ namespace cairn::server {
 
 class TraceRecorder;
 
-inline constexpr size_t kScriptThreads = 2;  // So many long scripts run on a node at a time.
+inline constexpr size_t kScriptThreads = 2;  // This many long scripts run on a node at a time.
 // While a copy of this exists, one of the threads for long scripts is kept for its owner.
 using ScriptThread = std::shared_ptr<void>;
 
@@ -35,7 +35,7 @@ struct LoopEnvironment {
   std::function<void(LogLevel, std::string_view)> log;  // Writes a log line. Any loop may call it.
   // If this is null, a script across ranges cannot be suspended, and runs again after each row that it lacks.
   Coroutines* coroutines = nullptr;
-  // Returns the processor time of the calling thread. If it is null, the clock stands for that time.
+  // Returns the CPU time of the calling thread. If it is null, the clock stands for that time.
   Duration (*processor_time)() = nullptr;
 };
 
@@ -52,7 +52,7 @@ class Loop {
   Instant now() const { return env_.clock->now(); }
   // Returns the Unix time on which the nodes have agreed.
   uint64_t wall_ms() const { return time_.time_ms(env_.clock->wall_ms(), now()); }
-  // Returns how long the loop's thread has had a processor. It may cost a system call.
+  // Returns how long the loop's thread has had a CPU. It may cost a system call.
   Duration processor_time() const { return env_.processor_time != nullptr ? env_.processor_time() : now(); }
   bool time_is_confirmed() const { return time_.confirmed(); }
   // Call this after input from a client or a peer has arrived, and before a lease is used for it. A pause of the

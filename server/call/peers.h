@@ -36,7 +36,7 @@ using KeyCounts = std::map<uint64_t, KeyCount>;  // The key is the number that S
 // What the other nodes within reach have answered to a question.
 struct PeerAnswers {
   std::vector<std::string> texts;  // They are in the order of the nodes.
-  size_t missing = 0;              // So many nodes have not answered in time.
+  size_t missing = 0;              // This many nodes have not answered in time.
 };
 
 // Thread safety: on the range loop.
@@ -47,7 +47,7 @@ class Peers {
   // Returns the cluster's format level, which says what formats and features may be used.
   virtual uint32_t level() const = 0;
   virtual const SubscriberCounts& audience() const = 0;
-  // Tells the other nodes that this node now has so many listeners to a name.
+  // Tells the other nodes that this node now has this many listeners to a name.
   virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
   // Sends a notice, such as a pub/sub message or an invalidation, to a node, or to all others if `node` is 0. Notices
   // arrive in order, but may be lost.

@@ -1,7 +1,7 @@
-// Notices that an event loop has stood still: its process was stopped or swapped out, or one turn has hung. Pure.
+// Detects that an event loop has stalled: its process was stopped or swapped out, or one iteration has hung. Pure.
 //
-// What the loop then finds in its sockets is old. A client may have given its command up meanwhile, and the news of
-// that lies behind the command.
+// After a stall, the input in the sockets is old. A client may have timed out and disconnected meanwhile, which the
+// loop sees only after it has read that client's command.
 #pragma once
 
 #include <utility>

@@ -1,5 +1,5 @@
-// The formats of the steps, and what they do with rows. The TransactionParticipant of a leader decides whether they
-// may.
+// Encodes the steps of a transaction, and applies them to rows. The leader's TransactionParticipant decides whether a
+// step may run.
 #include "server/call/transaction_steps.h"
 
 #include "server/commands/generic/scan.h"
@@ -15,9 +15,9 @@ namespace cairn::server {
 namespace {
 
 constexpr char kAnswerTag = 'R';
-constexpr size_t kAnswerBytes = 4U << 20;  // no further row or page begins behind them
+constexpr size_t kAnswerBytes = 4U << 20;  // An answer of this size takes no further row or page.
 constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
-// What follows in an answer.
+// The tag in front of each item of an encoded RowAnswer.
 enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys };
 // The bits of the third byte of a request.
 constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4;
@@ -41,7 +41,7 @@ bool has_changed(EvalContext& ctx, std::string_view marks) {
 
 void put_item(std::string& out, Item item) { put_u8(out, static_cast<uint8_t>(item)); }
 
-// False: it is not in memory.
+// Returns false if the row must first be read from disk.
 bool append_row(RowView& rows, const std::string& row_key, bool without_text, std::string& out) {
   RowResult row = rows.get(row_key);
   put_item(out, row.state == RowState::kFound ? Item::kRow : Item::kAbsentRow);
@@ -67,7 +67,7 @@ bool append_page(RowView& rows, const storage::RowPage& page, std::string& out) 
   return state != RowState::kNeedsRows;
 }
 
-// False: they are not in memory.
+// Returns false if the keys must first be read from disk.
 bool append_keys(EvalContext& ctx, const KeysRequest& request, std::string& out) {
   const sharding::RangeDescriptor& range = *ctx.rows.range;
   std::string key;
@@ -281,7 +281,7 @@ std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
   return in.ok() && in.at_end() ? std::optional(share) : std::nullopt;
 }
 
-// A share and a resolution begin alike.
+// The bodies of kShareStep and kResolveStep start with the same fields, so this reads both.
 uint64_t writer_of_step(Argv argv) {
   Decoder in(TransactionStep::of(argv).body);
   in.u8();

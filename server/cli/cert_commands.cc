@@ -78,7 +78,7 @@ std::function<Result<void>(const CliInput&)> creating(int64_t usual_lifetime, Cr
 
 // ---- cert list ----
 
-// What a node or a client would say of it. Whoever may not read a key still learns the rest.
+// Loads the certificate and its key as a node or client would. The check is skipped if this user may not read the key.
 Result<void> check_certificate_and_key(const Path& certificate, int64_t now) {
   const Path key = Path(certificate).replace_extension(".key"), bundle = certificate.parent_path() / kBundleFile;
   if (certificate == bundle || ::access(key.c_str(), R_OK) != 0) return {};

@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 namespace {
-// A node reads so much even while none of its replies is read, so sending never waits for receiving.
+// A node accepts this much input even if none of its replies is read, so sending cannot deadlock.
 constexpr size_t kWindowRequests = 8192, kWindowBytes = size_t{8} << 20;
 constexpr size_t kBatchBytes = size_t{64} << 10;
 constexpr uint64_t kSilenceMaxS = 20;
@@ -37,7 +37,8 @@ Result<void> ClientPipeline::connect() {
   RespConnection& server = connection_.emplace(std::move(dialled));
   transfer::Request greeting;
   if (database_ != 0) greeting.add({"SELECT", std::to_string(database_)});
-  greeting.add({"CAIRN.ONCE"});  // Cairn misses its arguments; another server does not know it.
+  // Detects Cairn, which answers with an arity error. Other servers answer "unknown command".
+  greeting.add({"CAIRN.ONCE"});
   const Result<std::string_view> verdict = server.log_in(access_, greeting.bytes, greeting.commands);
   if (!verdict && server.hung_up() && !access_.tls)
     return server.failure(ErrorCode::kUnavailable, "it has hung up; it may be no port for clients, or need --tls");
@@ -54,7 +55,7 @@ Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) 
   if (database != database_) {
     CAIRN_TRY_VOID(wait());
     database_ = database;
-    connection_.reset();  // A new connection selects it before anything else is sent.
+    connection_.reset();  // A new connection selects the database before it sends anything else.
   }
   open_bytes_ += window_bytes_of(request);
   if (connection_) unsent_ += request.bytes;

@@ -49,7 +49,7 @@ class ClientPipeline final : public transfer::Target {
   size_t open_bytes_ = 0;                       // The size of the requests in both queues, with their expected replies.
   std::string unsent_;
   std::string trouble_;        // The latest transient failure. It is reported if the pipeline gives up.
-  uint64_t failed_tries_ = 0;  // So many tries have failed since the last good reply.
+  uint64_t failed_tries_ = 0;  // This many tries have failed since the last good reply.
   Instant first_failure_ = 0;
 };
 

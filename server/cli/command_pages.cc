@@ -12,14 +12,14 @@
 namespace cairn::server {
 namespace {
 
-// A file of server/cli/pages, with texts in place of its marks.
+// Returns a template from server/cli/pages, with its placeholders replaced by `parts`.
 std::string filled_page(std::string_view name, std::initializer_list<std::pair<std::string_view, std::string>> parts) {
   std::string page(embedded_file(fmt::format("cli/pages/{}", name)));
   for (const auto& [mark, text] : parts) page.replace(page.find(mark), mark.size(), text);
   return page;
 }
 
-// The pages tell these options once.
+// Whether the option is common to many commands. The pages describe such options only once.
 bool is_shared(const CliCommand& command, const CliArgument& argument) {
   const auto is_same = [&](const CliArgument& other) {
     return other.name == argument.name && other.help == argument.help;
@@ -35,7 +35,7 @@ std::string usage_of(const CliArgument& argument) {
   return std::string(argument.name) + (value.empty() ? "" : " " + value);
 }
 
-// With the words in their places and the options that must be there.
+// Returns the usage line, with the positional arguments and the required options.
 std::string usage_of(const CliCommand& command) {
   std::string text = fmt::format("cairnd {}", command.name);
   for (const CliArgument& argument : command.arguments) {
@@ -45,7 +45,7 @@ std::string usage_of(const CliCommand& command) {
   return text;
 }
 
-// On a line of its own, and nothing in it is a macro.
+// Escapes text as one line of roff, so that no part of it is read as a macro.
 std::string roff_text(std::string_view text) {
   std::string out = "\\&";
   for (const char c : text) out += c == '\\' ? "\\e" : c == '"' ? "\\(dq" : std::string(1, c);
@@ -68,7 +68,7 @@ std::vector<CliArgument> own_arguments(const CliCommand& command) {
 
 bool names_file(const CliArgument& argument) { return argument.value == "FILE" || argument.value == "DIR"; }
 
-// Arms of a `case` on "COMMAND:WORD BEFORE" that set choices, files and keys.
+// Returns the branches of a shell `case` on "COMMAND:PREVIOUS WORD". They set what to complete: choices, files or keys.
 std::string completion_cases(const CliTable& table, const CliCommand& command) {
   const std::string name = command.name.empty() ? "" : fmt::format(" {}", command.name);
   std::string text;

@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kLettersCompared = 64;
 
-// A word that is only cut short is near. Requires: there are names.
+// Returns the name most similar to `word`. An abbreviation counts as similar. Requires: `names` is not empty.
 std::string nearest_word(std::string_view word, const std::vector<std::string>& names) {
   return std::ranges::min(names, {}, [&](const std::string& name) {
     return word.size() > 2 && name.starts_with(word) ? 0 : edit_distance(word.substr(0, kLettersCompared), name);
@@ -79,7 +79,7 @@ Result<CommandWords> sort_arguments(const CliTable& table, const CliCommand& com
         sorted.words.push_back(words[++at]);
       continue;
     }
-    // The configuration names the slips in its own keys.
+    // Misspelt configuration keys are reported later, by the configuration loader.
     const std::string nearest = nearest_word(name, names);
     const bool of_key = static_cast<size_t>(std::ranges::find(names, nearest) - names.begin()) >= options;
     if (!command.takes_settings || !(of_key || name.contains('.')))

@@ -20,7 +20,8 @@
 namespace cairn::server {
 namespace {
 
-// It takes its name when it is complete and on the disk. One at a time, for a signal removes it.
+// An output file that gets its final name only when it is complete and synced. Only one may exist at a time, because
+// the signal handler that removes it knows one path.
 class NewFile {
  public:
   explicit NewFile(std::string path) : path_(std::move(path)) {}
@@ -53,7 +54,7 @@ class NewFile {
       if (written < 0) return failure();
       bytes.remove_prefix(static_cast<size_t>(written));
     }
-    // The last sync has little left to do.
+    // Start writeback now, so that the final sync is short.
     ::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WRITE);
     return {};
   }
@@ -62,7 +63,7 @@ class NewFile {
     if (::fsync(fd_) != 0 || ::rename(partial_file_path().c_str(), path_.c_str()) != 0) return failure();
     ::close(std::exchange(fd_, -1));
     const int folder = ::open((path_.substr(0, path_.rfind('/') + 1) + ".").c_str(), O_RDONLY | O_CLOEXEC);
-    if (folder < 0) return {};  // It may be written to, but not read.
+    if (folder < 0) return {};  // The directory may be writable but not readable, and cannot be synced then.
     Result<void> synced = ::fsync(folder) == 0 ? Result<void>() : failure();
     ::close(folder);
     return synced;

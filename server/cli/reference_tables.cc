@@ -14,7 +14,7 @@
 namespace cairn::server {
 namespace {
 
-// For operations that are described and never called.
+// An executor that does nothing. The admin API is built here only to list its routes.
 class NoExecutor final : public Executor {
  public:
   void post(Task) override {}
@@ -83,7 +83,7 @@ std::string route_table() {
   return table;
 }
 
-// In the order of the page: some helps speak of the family before.
+// Keeps the order of the metrics page, because some help texts refer to the previous metric.
 std::string metric_table(std::string_view page) {
   std::vector<Family> families;
   std::istringstream lines{std::string(page)};

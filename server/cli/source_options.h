@@ -1,4 +1,4 @@
-// The way to a running Redis or Valkey, as the options of `import` and `verify` name it.
+// The options with which `import` and `verify` connect to a running Redis or Valkey.
 #pragma once
 
 #include "server/cli/parts/command.h"

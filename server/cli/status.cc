@@ -12,8 +12,8 @@ namespace {
 
 using nlohmann::json;
 
-constexpr int kStatusTimeout = 2;  // s
-constexpr int kRangesTimeout = 5;  // s: a range without a leader takes three to say so
+constexpr int kStatusTimeout = 2;  // in seconds
+constexpr int kRangesTimeout = 5;  // In seconds. A range without a leader takes three to report that.
 
 int run_health(const CliInput& input) {
   const auto client = AdminClient::of({}, input, false);
@@ -25,7 +25,7 @@ int run_health(const CliInput& input) {
   return kExitRunTime;
 }
 
-// A survivor that was not told does not know that another one has begun a recovery.
+// Asks the other nodes too, because a surviving node may not know that another one has begun a recovery.
 void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) {
   json& messages = answers.cluster.at("messages");
   const auto is_of_recovery = [](const json& message) { return message.value("name", "") == "recovery_unfinished"; };
@@ -43,7 +43,7 @@ void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) 
   }
 }
 
-// The list of ranges waits for elections, so a verdict from before it may contradict it.
+// Listing the ranges waits for elections, so a cluster status fetched before the list may contradict it.
 Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
   ClusterAnswers answers;
   CAIRN_TRY(answers.nodes, client.get("/v1/nodes"));

@@ -20,7 +20,7 @@ std::string plain(const json& text) { return terminal_text(text.get<std::string>
 
 struct NodeWork {
   uint64_t leads = 0, copies = 0, lag = 0;
-  bool snapshot = false;  // it receives one
+  bool snapshot = false;  // The node is receiving a snapshot.
 };
 
 std::map<uint64_t, NodeWork> work_of_nodes(const json& ranges) {
@@ -37,7 +37,7 @@ std::map<uint64_t, NodeWork> work_of_nodes(const json& ranges) {
   return work;
 }
 
-// Which node may fail next.
+// Describes which further node failures the cluster can tolerate.
 std::string fault_tolerance_text(const json& cluster) {
   const json& copies = cluster.at("copies");
   const auto leaderless = copies.at("leaderless").get<uint64_t>();
@@ -63,7 +63,7 @@ std::string node_lines(const ClusterAnswers& answers) {
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();
     const NodeWork& own = work[id];
-    std::string state = node.value("membership", "up");  // the first version names none
+    std::string state = node.value("membership", "up");  // Nodes of the first release do not send this field.
     if (node.at("state") != "reachable") state = state == "up" ? "no answer" : state + ", no answer";
     if (node.at("disk_full").get<bool>()) state += ", disk full";
     rows.push_back({std::to_string(id), state, known ? std::to_string(own.leads) : "-",
@@ -73,7 +73,7 @@ std::string node_lines(const ClusterAnswers& answers) {
                                    : std::to_string(own.lag),
                     value_cell(node.at("client_addr")), value_cell(node.at("admin_addr"))});
   }
-  // Only where some node has one.
+  // These columns appear only if some node has a value for them.
   for (const auto& [head, pointer] :
        {std::pair("TLS-CLIENTS", "/tls_addr"), std::pair("PEER-TLS", "/peer_tls"), std::pair("ZONE", "/zone"),
         std::pair("MACHINE", "/machine"), std::pair("VERSION", "/facts/version"), std::pair("NAME", "/name")}) {
@@ -88,7 +88,7 @@ std::string node_lines(const ClusterAnswers& answers) {
   return aligned_text(std::move(rows));
 }
 
-// Those that are blocked come first.
+// Lists the jobs, with the blocked ones first.
 std::string job_lines(const json& all) {
   if (all.empty()) return {};
   auto jobs = all.get<std::vector<json>>();

@@ -65,7 +65,7 @@ Result<transfer::Choices> choices_of(const CliInput& input, const transfer::Targ
   return choices;
 }
 
-// A source and a cluster.
+// The state of one import or verification: its source, its target cluster and its plan.
 class Transfer {
  public:
   explicit Transfer(ClientAccess access) : target(std::move(access), clock) {}
@@ -136,7 +136,7 @@ Error error_with_advice(Error error, std::string_view advice) {
   return error;
 }
 
-// The same file has the same name, so a second run finds the first.
+// The import's name is derived from the file's content, so a second run resumes the first.
 Result<transfer::ImportProgress> open_file_import(Transfer& job) {
   std::string facts =
       fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.piece_bytes());
@@ -201,7 +201,8 @@ Result<int> abort_imports(Transfer& job) {
   return kExitClean;
 }
 
-// The keys of an interrupted import of commands exist. Whether this file has commands is known only at its end.
+// Existing keys are expected when an import of commands resumes. But whether this file has commands is known only after
+// all of it is read.
 Result<void> check_file(Transfer& job, Existing existing) {
   const auto all = transfer::ImportProgress::databases_of(job.target);
   const auto follows = [](const auto& one) { return !one.second.import.empty(); };

@@ -37,8 +37,8 @@ EvalStatus evaluate_with_feed(EvalContext& ctx, const CommandSpec& spec, Argv ar
   return status;
 }
 
-// Evaluates a command that a fence may concern. Behind a fence a read may delete what is due, to find it absent; that
-// is taken back.
+// Evaluates a command that an import's write fence (fence.h) may affect. A read may delete expired keys so that it sees
+// them as absent. In a fenced keyspace those deletions are rolled back.
 EvalStatus evaluate_at_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   const FencedWriter writer = FencedWriter::of(spec, argv, ctx.rows.level);
   if (const std::string_view refusal = fence_refusal(ctx.rows.import, writer); !refusal.empty())
@@ -68,7 +68,8 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
 }
 
 namespace {
-// The keys of a rule could not leave database 0, and those of the other database with its prefix could not be reached.
+// SWAPDB cannot work with a prefix rule: the rule's keys could not leave database 0, and the other database's keys with
+// that prefix would become unreachable.
 constexpr std::string_view kSwapBesideRule =
     "ERR database 0 cannot be swapped while a prefix rule gives some of its keys to another keyspace";
 
@@ -143,7 +144,7 @@ Answered enter_by_id(EvalContext& ctx) {
   const auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   const auto* const found = std::ranges::find(all->ids, ctx.keyspace);
-  if (found == all->ids.end()) return answer_ok(ctx);  // flushed
+  if (found == all->ids.end()) return answer_ok(ctx);  // The database has been flushed since.
   return enter_database(ctx, static_cast<uint8_t>(found - all->ids.begin()));
 }
 
@@ -204,7 +205,7 @@ Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, u
   if (&spec == &kExpireDueCommand || &spec == &kEvictCommand)
     return has_databases(ctx) ? enter_by_id(ctx) : std::nullopt;
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, database) : std::nullopt) return answered;
-  return is_exec(spec) ? std::nullopt : admit(ctx, spec, argv);  // each of its commands is admitted
+  return is_exec(spec) ? std::nullopt : admit(ctx, spec, argv);  // The commands of an EXEC are checked one by one.
 }
 
 EvaluateFn database_command(const CommandSpec& spec) {
@@ -230,7 +231,7 @@ EvalStatus evaluate_select(EvalContext& ctx, Argv argv) {
   return answered ? *answered : answer_ok(ctx);
 }
 
-// Where one database is all that there is, its files go at once.
+// If the range holds only one database, FLUSHDB drops its files at once.
 EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv) {
   const auto all = has_databases(ctx) ? DatabaseIds::read(ctx.rows) : DatabaseIds();
   if (!all) return EvalStatus::kNeedsRows;

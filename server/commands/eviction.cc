@@ -21,8 +21,8 @@ struct ElementShape {
 constexpr ElementShape kElementShapes[] = {
     {"list", 1, 1, 12}, {"set", 1, 2, 8}, {"hash", 2, 1, 6}, {"sorted-set", 2, 2, 0}, {"geo", 3, 2, 0}};
 
-// Returns the least weight, beside the words themselves, of a key that holds all that so many words of the command
-// name.
+// Returns a lower bound on the storage overhead of a key that holds the elements in `words` arguments of the command.
+// The bytes of the arguments themselves are not included.
 uint64_t overhead_of_words(const CommandSpec& spec, uint64_t words, uint64_t key_bytes) {
   const uint64_t of_row = key_bytes + kRowBytesMin;
   if (words <= kInlineElementsMax) return of_row;
@@ -36,7 +36,8 @@ EvalStatus evict_keys(EvalContext& ctx, Argv argv) {
   const EvictionRequest request{in.varint(), in.u8() != 0};
   Evicted evicted;
   bool needs_rows = false;
-  // An import may have begun while this command has waited. Its later pieces need the earlier ones.
+  // An import may have begun while this command was queued. Evict nothing then, because an import writes a large key in
+  // several pieces.
   for (const std::string_view name : ctx.rows.import == 0 ? argv.subspan(2) : Argv()) {
     if (evicted.bytes >= request.bytes) break;
     KeyAccess key(ctx, name);

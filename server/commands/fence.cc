@@ -10,8 +10,8 @@
 namespace cairn::server {
 namespace {
 constexpr auto kExemptCommands = std::to_array<std::string_view>({
-    "\001STEP", "\001FREE",                          // The coordinator of the convergent write has judged it.
-    "\001EXPIREDUE", "\001EVICT",                    // They find nothing to delete.
+    "\001STEP", "\001FREE",        // The coordinator of the eventually consistent write has checked the fence.
+    "\001EXPIREDUE", "\001EVICT",  // They find nothing to delete.
     "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
     "\001PROBE", "\001FEEDTAKE",                     // They change no key.
 });
@@ -31,7 +31,7 @@ FencedWriter FencedWriter::of(const CommandSpec& spec, Argv argv, uint32_t level
   // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
   if (flushes_range || spec.place == CommandPlace::kEverywhere)
     return {level < kNumberedFlushesLevel ? Kind::kExempt : Kind::kWriter};
-  // The origin of a transaction across ranges has judged its commands before it sends the steps.
+  // The coordinator of a transaction across ranges checks its commands against the fence before it sends the steps.
   const bool is_exempt = spec.step_kind != StepKind::kNone || std::ranges::count(kExemptCommands, spec.name) != 0;
   return {is_exempt ? Kind::kExempt : Kind::kWriter};
 }

@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 
-// What a command is to a fence.
+// Classifies a command for fence_refusal().
 struct FencedWriter {
   enum class Kind : uint8_t {
     // The command is no write. A script or a transaction of a client is none either, until it calls one.

@@ -39,7 +39,7 @@ class FieldExpiries {
   // set() and delete_due() may write the meta row, which `loaded_hash` does not notice. Removing an expiry never writes
   // it.
   bool set(std::string_view name, uint64_t ms);
-  bool delete_due(size_t most);  // Deletes at most so many expired fields, and the key with its last field.
+  bool delete_due(size_t most);  // Deletes at most this many expired fields, and the key with its last field.
 
  private:
   std::string prefix(char part) const;

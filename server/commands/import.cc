@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint8_t kOffsetRowFormat = 'O';  // no type of a meta row, and no TokenRow
+constexpr uint8_t kOffsetRowFormat = 'O';  // Differs from the first byte of every meta row and TokenRow.
 
 EvalStatus refuse_misplaced_step(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: the step of an import stands before its command");
@@ -39,7 +39,7 @@ Imports decode_imports(std::string_view row) {
 
 uint64_t import_number(std::string_view id) { return hash64(id) | 1; }
 
-// The least number that has the slot.
+// Returns the smallest number whose text hashes to the slot.
 std::string_view ImportStep::key_of_slot(uint16_t slot) {
   static const std::vector<std::string> keys = [] {
     std::vector<std::string> found(sharding::kSlots);
@@ -74,7 +74,8 @@ std::optional<ImportStep> ImportStep::decode(std::string_view command) {
 Answered take_step(EvalContext& ctx, const ImportStep& step) {
   if (step.offset == 0) return std::nullopt;
   const std::string prefix = prefix_of_key(ctx.keyspace, step.key);
-  const std::string row_key = sharding::token_row_key(prefix, {});  // no token is empty
+  // No client can use the empty token, so this row is free.
+  const std::string row_key = sharding::token_row_key(prefix, {});
   const RowResult stored = ctx.rows.get(row_key);
   if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   Decoder in(stored.value);

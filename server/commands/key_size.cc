@@ -10,7 +10,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kElementChunkKeyBytes = 21;  // Kind, owner, version and number follow the key.
 
-// Adds the sealed blocks of a series. The later ones are taken to be like the first ones. False: rows are missing.
+// Adds the sealed blocks of a series. The later ones are taken to be like the first ones. Returns false if rows must be
+// fetched first.
 bool add_block_bytes(RowView& rows, const KeyAccess& key, const SizeEstimate& how, size_t& bytes) {
   storage::RowPage page;
   page.prefix = sharding::version_prefix(key.key_prefix(), sharding::RowKind::kBlock, key.meta().version);
@@ -47,7 +48,7 @@ std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEst
     bytes += layout.stored_bytes_max() +
              (layout.chunks() + layout.patches) * (key.rows_prefix().size() + 4 + how.row_overhead);
   } else if (key.meta().has_more_rows()) {
-    // They are in the order of a hash, so that the first ones stand for all.
+    // The rows are sorted by a hash, so the first ones are a representative sample.
     storage::RowPage page;
     page.prefix = key.rows_prefix();
     page.rows_max = how.rows_looked_at;

@@ -12,7 +12,8 @@ struct SizeEstimate {
   size_t row_overhead = 0;  // It is added to the bytes of each row's key and value.
 };
 
-// The result is exact for a key with no more rows than are looked at. None: rows are missing. Requires: key.found().
+// The result is exact for a key with no more rows than are looked at. Returns nothing if rows must be fetched first.
+// Requires: key.found().
 std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& how);
 
 }  // namespace cairn::server

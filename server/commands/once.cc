@@ -30,7 +30,7 @@ Answered find_row_key(EvalContext& ctx, const Token& token, std::string& row_key
   return admit_write(ctx, token.key);
 }
 
-// Goes on with the row of the token, or with none if it is absent or has expired.
+// Sets `row` to the token's row, or leaves it empty if that is absent or has expired.
 Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, std::optional<TokenRow>& row) {
   if (const Answered answered = find_row_key(ctx, token, row_key)) return answered;
   const RowResult stored = ctx.rows.get(row_key);

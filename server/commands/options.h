@@ -15,7 +15,7 @@ std::string cited(std::string_view text);
 
 struct OptionSpec {
   std::string_view word;  // The word in upper case. A command may have it in any case.
-  uint8_t values = 0;     // So many words must follow it.
+  uint8_t values = 0;     // This many words must follow it.
 };
 
 class OptionReader {

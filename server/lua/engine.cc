@@ -6,7 +6,8 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr uint64_t kLibraryStepsMax = 1'500'000;  // for running its text; compiling has a bound of its own
+// The limit for running a library's top-level code. Compiling has a separate limit.
+constexpr uint64_t kLibraryStepsMax = 1'500'000;
 constexpr std::string_view kNoMemoryMessage = "the script needs more than 67108864 bytes of memory";
 static_assert(kMemoryBytesMax == 67108864);
 
@@ -21,7 +22,7 @@ Halt with_interpreter(Host& host, Work work) {
   return halt;
 }
 
-// While a text is checked, nothing can call out.
+// The Host that is used while a script or library is validated. It runs no commands.
 class CheckingHost final : public Host {
  public:
   bool call(Words, int, std::string&) override { return false; }

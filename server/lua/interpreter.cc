@@ -11,7 +11,8 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr size_t kCacheBytesMax = 2u << 20;  // of scripts, and again of libraries. A full cache is emptied.
+// The limit of the script cache, and of the library cache. A full cache is emptied.
+constexpr size_t kCacheBytesMax = 2u << 20;
 constexpr size_t kCacheEntryBytes = 512;
 constexpr size_t kKeptStateBytesMax = 12u << 20;
 
@@ -29,7 +30,7 @@ int call_erased_work(lua_State* state) {
   lua_settop(state, 0);
   call(work);
   if (meter.halt != Halt::kNone) return 0;
-  meter.steps_pending += kInstructionsPerHook;  // the hook has not seen the last ones
+  meter.steps_pending += kInstructionsPerHook;  // Charge the last instructions, which the count hook has not seen.
   report_steps();
   return 0;
 }
@@ -125,7 +126,7 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   if (library.functions.empty()) return refusal("No functions registered");
   lua_pop(state_, 1);
   push_slot(state_, kCallbacksSlot);
-  count_instructions_of(state_);  // count as if it had been cached
+  count_instructions_of(state_);  // Restart the count, so that the run costs the same as with a cached program.
   return library;
 }
 

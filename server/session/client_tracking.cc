@@ -9,11 +9,11 @@
 namespace cairn::server {
 namespace {
 
-// A notice names a writer only to its own node.
+// A notice names the writing connection only on that connection's node, so the node part of the id is ignored.
 bool is_writer(uint64_t session, uint64_t writer) { return writer != 0 && own_part_of(session) == own_part_of(writer); }
 NodeId node_of_session(uint64_t session) { return NodeId{session >> kSessionBits}; }
 
-// RESP2 has no pushes: there it is a message of a channel.
+// Encodes an invalidation. RESP2 has no push replies, so there it is a pub/sub message.
 std::string invalidation(int proto, Argv keys) {
   std::string text;
   RespWriter push(text, proto);
@@ -36,8 +36,8 @@ Argv with_prefix(Argv sorted, std::string_view prefix) {
   return {first, std::partition_point(first, sorted.end(), [&](auto key) { return key.starts_with(prefix); })};
 }
 
-// A broadcast names only keys that the user may read. A change does not say its database, so a key that he may read in
-// some databases stands for all keys. None: it is nothing to him.
+// Filters a broadcast invalidation down to the keys that the user may read. A change does not name its database, so a
+// key that is readable in only some databases invalidates all keys. Returns nothing if no key is readable.
 std::optional<Argv> readable(const Session& session, Argv keys, std::vector<std::string_view>& kept) {
   const Login& login = session.client().login;
   if (keys.empty() || !login.restricted) return keys.empty() ? std::nullopt : std::optional(keys);
@@ -52,7 +52,7 @@ std::optional<Argv> readable(const Session& session, Argv keys, std::vector<std:
   return kept.empty() ? std::nullopt : std::optional(Argv(kept));
 }
 
-// As a notice names him.
+// Returns the user's name as notices carry it, which is empty for `default`.
 std::string user_of(const Session* session) {
   return session == nullptr || session->client().login.user->name == acl::kDefaultName
              ? ""
@@ -140,10 +140,10 @@ void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view 
   const auto [entry, is_new] = readers_.try_emplace(std::string(key));
   if (is_new) key_bytes_ += key.size();
   reads_ += entry->second.insert_or_assign(session, sequence).second ? 1 : 0;
-  constexpr size_t kBytesOfKey = 128, kBytesOfRead = 48;  // These are the nodes of the two maps.
+  constexpr size_t kBytesOfKey = 128, kBytesOfRead = 48;  // The sizes of a node in each of the two maps.
   const size_t bytes = key_bytes_ + readers_.size() * kBytesOfKey + reads_ * kBytesOfRead;
   if (reads_ <= kReadsMax && key_bytes_ <= kKeyBytesMax && bytes <= bytes_max_) return;
-  // Two for each new one. The neighbours in a hash table are as good as any.
+  // Evict two keys for each new one. Its neighbours in the hash table serve as a random choice.
   auto victim = entry;
   for (int i = 0; i < 2; ++i) {
     if (++victim == readers_.end()) victim = readers_.begin();
@@ -158,7 +158,7 @@ void ClientTracking::take(const Notice& notice) {
                      {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
   };
   switch (notice.kind) {
-    case Notice::Kind::kChanged: return tell_readers(notice.name, {});  // The key makes room.
+    case Notice::Kind::kChanged: return tell_readers(notice.name, {});  // The key is evicted from the table.
     case Notice::Kind::kAllChanged:
       for (const uint64_t target : targets_) redirected(target, {});
       return all_changed();
@@ -201,8 +201,8 @@ void ClientTracking::changed(const Change& change) {
   }
 }
 
-// The invalidation follows the next reply, which is that of the write or an earlier one. It lets only reads of its keys
-// go first.
+// Invalidates the cache of the connection that has written. The invalidation follows the next reply, which is that of
+// the write or an earlier one. Only replies to reads of the same keys may delay it further.
 bool ClientTracking::tell_writer(const Change& change) {
   if (change.writer == 0) return false;
   const uint64_t id = tracks(change.writer) ? change.writer : own_part_of(change.writer);
@@ -235,7 +235,7 @@ void ClientTracking::tell_reading_writer(Session& session, const std::string& ke
   if (!session.pushes().owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
 }
 
-// Such a command runs alone, so its connection reads nothing now.
+// Invalidates the caches of connections whose flush is running. A flush runs alone, so they have no read in flight.
 void ClientTracking::tell_flushers() {
   for (auto& [id, mode] : modes_) {
     Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;

@@ -50,7 +50,7 @@ uint64_t ClusterClientDetector::map_of(std::string_view host, std::string_view l
   return client != nullptr ? client->map : map_;
 }
 
-// ---- what a session makes of it ----
+// ---- classifying a connection ----
 
 bool sees_standalone(const ClientState& client, CommandSink& sink) {
   return sink.whole() || (!client.cluster_port && sink.hub().settings.mode == config::ClientMode::kStandalone);
@@ -97,7 +97,7 @@ bool takes_moved(ClientState& client, CommandSink& sink) {
   if (client.of_node || sees_standalone(client, sink)) return false;
   if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
   if (!is_cluster_client(client, sink)) return false;
-  // Whoever has the map of this node sends nothing to the wrong node: such a connection does not go by the map.
+  // A client with this node's current slot map would not pick the wrong node, so this connection does not use the map.
   const ClusterClientDetector& guess = sink.hub().cluster_clients;
   const uint64_t map = guess.map_of(client.host(), client.library_name);
   client.plain_client = map == guess.map();

@@ -41,7 +41,7 @@ class ClusterClientDetector {
   // A client is forgotten so long after it last asked for the map.
   static constexpr Duration kRemembered = 3600 * kSecond;
   static constexpr Duration kTellPause = kSecond;
-  static constexpr size_t kMax = 10'000;  // Above so many clients, the one that asked longest ago is forgotten.
+  static constexpr size_t kMax = 10'000;  // Above this many clients, the one that asked longest ago is forgotten.
 
   // Notes that a library has asked some node for the map, and got version `map`. Returns whether the other nodes are to
   // be told. A library without a name is not remembered.

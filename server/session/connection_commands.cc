@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-// By position in command_table() and subcommand_table().
+// The handler of each command, indexed by its position in command_table() or subcommand_table().
 struct Answers {
   std::vector<AnswerFn> of_command = std::vector<AnswerFn>(command_table().size());
   std::vector<AnswerFn> of_subcommand = std::vector<AnswerFn>(subcommand_table().size());

@@ -40,7 +40,7 @@ void LazyKeyspaces::follow_keyspaces(const std::function<void(const Invocation&)
   if (is_vacant(client_.selected.keyspace) && found != choices_.by_number.end())
     client_.selected.keyspace = found->second;
   Transaction& transaction = client_.transaction;
-  // With watched keys it has its keyspace, and keys of a vacant number were refused.
+  // A transaction with watched keys has its keyspace already, and has refused keys of databases without one.
   if ((in_transaction_ & numbers_with_keyspace(choices_)) == 0 || transaction.failed() ||
       !transaction.watched().empty())
     return;
@@ -82,14 +82,14 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of_exec() const {
                    command.spec->place == CommandPlace::kHome;
     if (is_vacant(command.selected.keyspace)) number = command.selected.number;
   }
-  // Without keys it may run where the connection is.
+  // A transaction without keys may run in the selected database.
   if (number == 0 && in_range && !transaction.place() && is_vacant(client_.selected.keyspace))
     number = client_.selected.number;
   if (number == 0) return std::nullopt;
   return needs_leader ? number : 0;
 }
 
-// An answer holds for all commands that had come before its question, so a pipeline waits once.
+// The system range's answer covers all commands that arrived before it was asked, so a pipeline waits only once.
 bool LazyKeyspaces::has_asked(Need need, Input input) const {
   if (question_ == nullptr || input.command_end > question_->received) return false;
   if (!question_->error) return true;

@@ -49,7 +49,7 @@ class LazyKeyspaces {
   using Need = uint32_t;
   struct Question {
     Need need = 0;
-    uint64_t received = 0;                  // The connection had received so many bytes when the question was asked.
+    uint64_t received = 0;                  // The connection had received this many bytes when the question was asked.
     std::optional<std::string> error = {};  // Has no value until the answer comes, and is empty after a success.
   };
 

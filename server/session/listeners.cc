@@ -10,11 +10,11 @@
 namespace cairn::server {
 namespace {
 
-constexpr size_t kSharedFrom = 4096;         // bytes: of a longer message all subscribers have one copy
-constexpr size_t kShownBytesMax = 1u << 20;  // of one command
-constexpr size_t kMovedChannelSteps = 2000;  // channels and subscribers of one turn
+constexpr size_t kSharedFrom = 4096;         // Subscribers share one copy of a message that has more bytes than this.
+constexpr size_t kShownBytesMax = 1u << 20;  // MONITOR shows at most this much of one command.
+constexpr size_t kMovedChannelSteps = 2000;  // The channels and subscribers to visit in one event loop iteration.
 
-// As redis-cli quotes.
+// Quotes and escapes a word as redis-cli does.
 void append_quoted(std::string& out, std::string_view word) {
   constexpr std::string_view kSpecial = "\\\"\n\r\t\a\b", kLetters = "\\\"nrtab";
   out += " \"";
@@ -110,7 +110,7 @@ void Listeners::end_moved_channels() {
     const auto& [name, sessions] = *channel++;
     if (!lost_slots_[sharding::key_slot(name)]) continue;
     steps += sessions.size();
-    const std::string moved = name;  // The entry goes with its last subscriber.
+    const std::string moved = name;  // Copied, because the entry is erased with its last subscriber.
     for (const uint64_t id : std::vector(sessions.begin(), sessions.end())) {
       if (Session* session = hub_.find(id)) session->pushes().channel_moved(moved);
     }

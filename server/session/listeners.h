@@ -76,7 +76,7 @@ class Listeners {
   std::set<uint64_t> monitors_;
   std::deque<std::variant<Posted, ClientTracking::Change>> inbox_;
   Slots own_slots_, lost_slots_;  // Shard channels in `lost_slots_` are still to be ended.
-  std::string next_channel_;      // The search for the channels of lost slots goes on at this name.
+  std::string next_channel_;      // The search for the channels of lost slots continues at this name.
   bool looks_later_ = false;
 };
 

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-// It reads no row, and changes nothing on other nodes.
+// Whether the command reads no row, and changes nothing on other nodes.
 bool concerns_only_this_node(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const uint64_t flags = spec.flags | command.flags();
@@ -24,7 +24,7 @@ bool concerns_only_this_node(const Invocation& command) {
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
-// Of AUTH and HELLO. Only the system range can know another user than `default`.
+// Whether an AUTH or HELLO names a user other than `default`. Only the system range knows such users.
 bool names_stored_user(const Invocation& login) {
   const Argv argv = login.argv;
   if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;

@@ -18,7 +18,7 @@ void PipelinePrefetcher::prepare(PreparedRun& run) {
   run.next_ = run.count_ = 0;
   const bool by_slot = places_.by_slot_alone();
   if (by_slot && input_.consumed() >= read_ahead_ && sink_.reads_ahead() && read_blocks_ahead()) return;
-  // The commands behind those whose blocks were read get a look of their own.
+  // Commands past the point up to which blocks were read ahead are checked separately.
   const bool was_read = input_.consumed() < read_ahead_;
   const std::string_view all = input_.view().substr(0, was_read ? read_ahead_ - input_.consumed() : input_.size());
   std::string_view rest = all;
@@ -44,7 +44,7 @@ void PipelinePrefetcher::prepare(PreparedRun& run) {
   if (count > 1 && by_slot) prefetch_rows_of(std::span(run.commands_).first(count));
 }
 
-// The look ends at the first command of another kind, which may change what later ones mean or make them wait.
+// The read-ahead stops at the first command of another kind, which may change the meaning of later ones or delay them.
 bool PipelinePrefetcher::read_blocks_ahead() {
   if (client_.transaction.open()) return false;
   std::string_view rest = input_.view();
@@ -66,7 +66,7 @@ void PipelinePrefetcher::prefetch_rows_of(std::span<const PreparedRun::Command> 
   std::array<std::string_view, PreparedRun::kCommandsMax> keys;
   std::array<uint16_t, PreparedRun::kCommandsMax> slots{};
   size_t count = 0;
-  std::array<std::string_view, PreparedRun::kCommandsMax> members;  // of `collection`
+  std::array<std::string_view, PreparedRun::kCommandsMax> members;  // The members of `collection` to prefetch.
   size_t member_count = 0;
   std::string_view collection;
   for (const PreparedRun::Command& command : commands) {

@@ -1,5 +1,5 @@
-// Reads the commands of a pipeline before they run. Their rows are then loaded in parallel, from memory into the
-// processor's cache and from the device into memory, and the session need not parse them again.
+// Reads the commands of a pipeline before they run. Their rows are then loaded in parallel, from memory into the CPU's
+// cache and from the device into memory, and the session need not parse them again.
 #pragma once
 
 #include <array>
@@ -44,10 +44,10 @@ class PreparedRun {
   size_t next_ = 0, count_ = 0;
 };
 
-// What the prefetcher tells the sink are only hints, which change no reply. Thread safety: none; part of its session.
+// The prefetcher gives the CommandSink only hints, which change no reply. Thread safety: none; part of its session.
 class PipelinePrefetcher {
  public:
-  static constexpr size_t kColdCommandsMax = 128;  // The blocks of so many commands are read together.
+  static constexpr size_t kColdCommandsMax = 128;  // The blocks of this many commands are read together.
 
   PipelinePrefetcher(const InputBuffer& input, const KeyLocator& places, const ClientState& client, CommandSink& sink)
       : input_(input), places_(places), client_(client), sink_(sink) {}

@@ -10,11 +10,11 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kScratchKeysKept = 4096;
-constexpr size_t kKeysExpected = 128;  // more would push each other out of the processor's cache
+constexpr size_t kKeysExpected = 128;  // Prefetching more keys would evict the first ones from the CPU cache.
 
-// (slot << 32 | place) of all keys, in this order.
+// Fills `order` with (slot << 32 | key index) for all keys, sorted.
 void sort_by_slot(const std::vector<uint16_t>& slots, std::vector<uint64_t>& order) {
-  constexpr size_t kFewKeys = 2048;  // below it comparing takes less time than looking at all slots
+  constexpr size_t kFewKeys = 2048;  // For fewer keys, a comparison sort is faster than a pass over all slots.
   order.resize(slots.size());
   if (slots.size() < kFewKeys) {
     for (size_t i = 0; i < slots.size(); ++i) order[i] = static_cast<uint64_t>(slots[i]) << 32 | i;
@@ -39,7 +39,7 @@ bool ScatterGather::order_by_slot(Argv keys) {
   return true;
 }
 
-// The keys may be in several keyspaces. Each key of an ordered one is a part.
+// Groups keys that may lie in several keyspaces. In an ordered keyspace, each key becomes its own part.
 bool ScatterGather::order_by_place(Argv keys) {
   std::map<std::tuple<KeyspaceId, uint16_t, std::string_view>, uint64_t> parts;
   order_.clear();
@@ -102,7 +102,7 @@ void ScatterGather::begin(const CommandSpec& spec, Argv argv, std::string_view i
 }
 
 void ScatterGather::go_on(Argv argv, std::string_view input) {
-  constexpr uint32_t kPartsAtOnce = 32;  // between two looks at the clock
+  constexpr uint32_t kPartsAtOnce = 32;  // This many parts are sent between two checks of the time slice.
   const CommandSpec& spec = *spec_;
   const auto step = static_cast<size_t>(spec.step);
   // The input may have moved; the words of an inline command are not in it.
@@ -128,7 +128,7 @@ void ScatterGather::go_on(Argv argv, std::string_view input) {
   }
   spec_ = nullptr;
   if (order_.size() > kScratchKeysKept) {
-    // An assigned {} would keep their memory.
+    // Swapping frees the vectors' memory, which assigning {} would keep.
     std::vector<uint64_t>().swap(order_);
     std::vector<uint16_t>().swap(slots_);
     std::vector<KeyPlace>().swap(places_);

@@ -26,7 +26,7 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
 [[gnu::always_inline]] inline bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes,
                                                                    Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
-    client_.closing = client_.killed = true;  // its owner closes it
+    client_.closing = client_.killed = true;  // The session's owner closes the socket.
     hub_.notify_owner(client_.id);
     return false;
   }
@@ -40,7 +40,7 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
   if (!ended.denial.empty() && bytes.starts_with("-UNBLOCKED")) bytes = ended.denial;
   accounts_.unblocked(replies_.trace(sequence), bytes);
   if (bytes.starts_with('-') && bytes.substr(1).starts_with(kClientClosed))
-    client_.closing = true;  // what it sent next counted on an element
+    client_.closing = true;  // The commands pipelined after it expect it to have got an element.
   return replies_.deliver(sequence, bytes, at);
 }
 
@@ -102,7 +102,7 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
 
 ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
   if (&spec == &kPublishCommand)
-    return {client_.id, sequence, Consistency::kDefault, traced_.id()};  // a message has no copies
+    return {client_.id, sequence, Consistency::kDefault, traced_.id()};  // A pub/sub message is not replicated.
   const bool writes = (spec.flags & kWrite) != 0;
   const Consistency level = prefixes_.with.value_or(writes ? client_.writes : client_.reads);
   if (writes && level == Consistency::kOne) written_.add_early();
@@ -130,7 +130,7 @@ void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t seq
 void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence,
                               const Account& account) {
   if (spec.flags & kWrite) note_written(place);
-  // A later command on another key could otherwise free or take the value before this one has asked for it.
+  // Otherwise a later command on another key could release or claim the UNIQUE value before this one does.
   if (places_.may_claim_unique(spec, argv, place) && barrier_.kind < Barrier::Kind::kHeld)
     barrier_.kind = Barrier::Kind::kAlone;
   if (hub_.listeners.tracking.connections() != 0) track_reads(spec, argv, sequence);

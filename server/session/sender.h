@@ -40,7 +40,7 @@ struct Barrier {
 struct CommandPrefixes {
   std::optional<Consistency> with = {};
   bool traces = false;
-  uint8_t words = 0;  // The command itself begins behind so many words.
+  uint8_t words = 0;  // The command itself begins behind this many words.
 };
 
 // Takes the commands that a Session has admitted. It opens a slot for each in the ReplyQueue, and answers the command

@@ -1,4 +1,4 @@
-// EVAL and its kin, and PUBLISH: the session turns them into the commands that travel to a leader.
+// Turns EVAL, related commands and PUBLISH into the internal commands that are sent to a leader.
 #include <charconv>
 
 #include "server/call/internal_commands.h"
@@ -57,7 +57,7 @@ Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client
                                       std::vector<std::string_view>& words) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
   const std::string_view bad_count = check_key_count(argv, function);
-  // Redis looks for a function, and at the length of a SHA-1, before it looks at the number.
+  // Redis checks the function's name, and the length of a SHA-1, before the number of keys.
   if (!bad_count.empty() && !function && (spec.form != CommandForm::kScriptBySha || argv[1].size() == 40))
     return script_error(bad_count);
   CAIRN_TRY(const FoundProgram found, find_program(hub, spec, argv[1]));
@@ -89,7 +89,8 @@ Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client
   return ResolvedScript{carrier, found.shared_text, found.program.sha};
 }
 
-// Returns the words in a form that every queue on their way keeps without a copy of the text. Null: that would not pay.
+// Returns the command in a form that queues can hold without copying the script's text, or null if that is not
+// worthwhile.
 std::shared_ptr<LongCommand> command_with_shared_text(Argv words, const SharedBytes* text) {
   constexpr size_t kSharedBytesMin = 2048;
   if (text == nullptr || text->size() < kSharedBytesMin) return nullptr;
@@ -147,7 +148,8 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   send_rewritten(carrier, words, *place, account, std::move(rewrite));
 }
 
-// The script has changed nothing. No further command begins before it has run as a transaction.
+// Handles a script that the leader has returned without effects, because it uses another slot. No further command
+// starts until it has run as a transaction across ranges.
 void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) {
   if (!replies_.is_open(sequence)) return;
   Decoder in(reply.substr(1));
@@ -205,7 +207,7 @@ bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, b
   return false;
 }
 
-// The words of a queued script as they travel in EXEC. Where it cannot run, they answer the error in its place.
+// Encodes a queued script as a part of EXEC. A script that cannot run is encoded as a command that answers its error.
 std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place,
                                          std::set<std::string, std::less<>>* carried) {
   std::vector<std::string_view> argv, words;

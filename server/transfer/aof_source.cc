@@ -10,7 +10,7 @@ namespace cairn::server::transfer {
 namespace {
 constexpr int64_t kBulkBytesMax = int64_t{512} << 20;  // as in Redis
 
-// "*3\r\n" or "$5\r\n". What has ended too early leaves no fault.
+// Reads a RESP header such as "*3\r\n" or "$5\r\n". Truncated input sets no error message.
 int64_t read_count(rdb::Input& in, char kind, int64_t least) {
   std::string line;
   while (in.ok() && !line.ends_with("\r\n") && in.need(line.size() < 24 && (line.empty() || line[0] == kind)))

@@ -107,7 +107,7 @@ Result<void> ClusterSink::take(const Piece& piece) {
 }
 
 Result<void> ClusterSink::take_definition(const Command& definition) {
-  if (!plan_.objection_to(definition).empty()) return {};  // The survey has named it.
+  if (!plan_.objection_to(definition).empty()) return {};  // The first pass has reported it.
   CAIRN_TRY(const std::string reply,
             target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
   if (is_error(reply, kIndexExists) || is_error(reply, kAliasExists))
@@ -168,7 +168,7 @@ Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
   }
   Request start;
   start.add({"DEL", key.name});
-  // No command of Redis makes an entry pending that the stream has lost. So its groups come first, in one payload.
+  // No Redis command can make a deleted entry pending. So the consumer groups are restored first, in one payload.
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && !due)
     start.add({"RESTORE", key.name, kUnfinished, groups->second, "ABSTTL"});
   CAIRN_TRY_VOID(once(database, start));

@@ -62,7 +62,7 @@ class Comparison::Reply {
 };
 
 namespace {
-constexpr uint64_t kNoExpiry = UINT64_MAX;  // -1
+constexpr uint64_t kNoExpiry = UINT64_MAX;  // The reply -1, as an unsigned number.
 constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
 
 // Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
@@ -120,7 +120,7 @@ Result<void> Comparison::expect_left_out_keys_absent() {
   return done;
 }
 
-// `what` is a literal.
+// `what` must be a string literal, because it is used after this call.
 void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
                         std::span<const std::string> more) {
   expect_that([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
@@ -305,7 +305,7 @@ void Comparison::compare_entries(const Piece& piece) {
   expect(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
 
-// Without the times of consumers and deliveries: commands show only how long ago they were.
+// The times of consumers and deliveries are not compared, because commands show them only relative to now.
 void Comparison::compare_groups(const Piece& piece) {
   constexpr size_t kPage = 10'000;
   const std::string& key = piece.key.name;

@@ -120,7 +120,7 @@ Result<void> check_no_eviction(Target& target, const Plan& plan) {
   for (const auto& [ruled, through] : plan.ruled) numbers.insert(ruled);
   for (const uint64_t number : numbers) {
     const Result<std::string> info = target.call(number, {"INFO", "memory"});
-    // A user who may not ask is not held up.
+    // The check is skipped if the user may not run INFO.
     if (!info || !info->contains("\nmaxmemory_policy:")) continue;
     if (info->contains("\nmaxmemory:0\r") || info->contains("\nmaxmemory_policy:noeviction\r")) continue;
     return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster evicts keys; give it the maxmemory-policy "
@@ -229,7 +229,7 @@ Result<void> ImportSurvey::take_definition(const Command& definition) {
   return objection.empty() ? Result<void>() : unsupported(nullptr, objection);
 }
 
-// A user who may not ask learns of none.
+// Fetches the cluster's prefix rules. If the user may not list them, none are assumed.
 Result<void> ImportSurvey::learn_rules() {
   CAIRN_TRY(const std::string reply, target_.call(0, {"CAIRN.IMPORT", "RULES"}));
   const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
@@ -263,9 +263,11 @@ Result<void> ImportSurvey::check_database(uint64_t database) {
   }
   const auto size = target_.call(number, {"DBSIZE"});
   if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
-  const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);  // a new one is like 0
+  // A keyspace that does not exist yet will be like that of database 0.
+  const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);
   if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is eventually consistent");
-  const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;  // perhaps; DBSIZE lacks those keys
+  // Prefix rules may send keys of database 0 to other keyspaces, and DBSIZE does not count those.
+  const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);
   plan_.databases[database] = number;
   if (facts_.whole.contains(facts_.keyspaces.contains(number) ? number : 0)) plan_.whole.insert(number);
@@ -320,7 +322,7 @@ Result<Plan> ImportSurvey::finish() {
         "a rule gives {} to keyspace {}, where database {} would go too. Name another one with --db {}=NAME",
         diverted_[number], number, database, database));
   }
-  // Keys go at once to where the last SWAPDB leaves them.
+  // Keys are written directly to the database in which they end up after the last SWAPDB.
   for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
     plan_.databases[first] = at_end.at(last);
   if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);

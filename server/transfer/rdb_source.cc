@@ -15,10 +15,10 @@
 namespace cairn::server::transfer {
 namespace {
 
-// What stands between the keys. Any other byte is the type of a key.
+// The first bytes of the records that are not keys. Any other byte is the type of a key.
 enum Opcode : uint8_t {
   kEnterpriseIdle = 107,
-  kKeyNotes = 243,  // of modules; in Valkey: slots that are arriving
+  kKeyNotes = 243,  // Module metadata of a key. Valkey uses this number for slots that are being imported.
   kSlotSizes = 244,
   kModuleNotes = 247,
   kIdle = 248,
@@ -116,7 +116,7 @@ class RdbReader {
     if (is_base_ && place_ == FilePlace::kAlone)
       sink_.warn("this is the base of an append-only file; name its directory to get the increments too");
     if (!in_.at_end()) sink_.warn("bytes follow the end of the file; like Redis, Cairn ignores them");
-    while (!in_.at_end()) in_.skip(1);  // gzip has its own checksum there
+    while (!in_.at_end()) in_.skip(1);  // Reading to the end makes gzip verify its checksum.
   }
 
   void read_record(uint8_t first) {
@@ -240,7 +240,7 @@ class RdbReader {
     in_.need(version_ < rdb::kValkeyVersions,
              "Valkey has saved it while slots were arriving. Save it again afterwards");
     for (uint64_t left = in_.length(); left > 0 && in_.ok(); --left) {
-      in_.skip(4);  // whose they are
+      in_.skip(4);  // the owner of the metadata
       rdb::ModuleParts(in_).finish();
     }
     report_unsupported(nullptr, "a module's notes on a key");
@@ -249,7 +249,7 @@ class RdbReader {
   void skip_array() {
     enum : uint8_t { kText, kInteger, kDouble, kShortText };
     uint64_t left = in_.length();
-    if (in_.length() != 0) in_.length();  // where it inserts
+    if (in_.length() != 0) in_.length();  // the array's insert position
     for (; left > 0 && in_.ok(); --left) {
       in_.length();  // the index
       const uint64_t form = in_.length();
@@ -265,7 +265,7 @@ class RdbReader {
   uint16_t version_ = 0;
   Key key_;
   bool in_key_ = false, is_base_ = false;
-  Result<void> outcome_;  // of the sink
+  Result<void> outcome_;  // The error that the sink has returned, if any.
   std::vector<Command> rules_;
   // Maps the database and the name of each destination of a rule to the source that it names.
   std::map<std::pair<uint64_t, std::string>, std::string> sources_;

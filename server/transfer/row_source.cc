@@ -1,4 +1,4 @@
-// The one encoder turns the rows into RDB, and the one reader turns that into pieces. Only series go by themselves.
+// Encodes rows as RDB with the encoder of DUMP, and reads that back as pieces. Only time series are converted directly.
 #include "server/transfer/row_source.h"
 
 #include <fmt/format.h>

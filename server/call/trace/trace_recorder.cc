@@ -35,7 +35,7 @@ void TraceRecorder::drop_step(TraceId trace) {
   if (const auto known = traces_.find(trace); known != traces_.end()) ++known->second.dropped;
 }
 
-// A command that waits is tried every few milliseconds, and that is one wait.
+// A waiting command is retried every few milliseconds. The trace shows these retries as one wait.
 void TraceRecorder::add_wait(TraceId trace, RangeId range, const char* for_what) {
   if (const Trace* known = find(trace)) {
     for (const Step& step : known->steps | std::views::reverse) {

@@ -136,7 +136,8 @@ std::vector<TracedEntries::Exchange> TracedEntries::exchanges_in(const consensus
   return found;
 }
 
-// Returns true if the exchange is news. Nothing counts with a peer before the entry itself has passed between them.
+// Returns true the first time that this exchange happens with the peer. Acknowledgements and commits are ignored until
+// the entry itself has been exchanged with that peer.
 bool TracedEntries::record_exchange_once(Followed& entry, NodeId peer, Exchange exchange) {
   return (exchange == Exchange::kEntry || entry.exchanged.contains({peer, Exchange::kEntry})) &&
          entry.exchanged.emplace(peer, exchange).second;

@@ -13,7 +13,7 @@ namespace cairn::server {
 // Thread safety: on the range loop.
 class Tracer {
  public:
-  static constexpr size_t kOpenTracesMax = 32;  // A node traces so many commands of its own clients at once.
+  static constexpr size_t kOpenTracesMax = 32;  // A node traces this many commands of its own clients at once.
 
   virtual ~Tracer() = default;
   virtual TraceId begin(uint64_t session) = 0;  // Returns 0 if too many traces are open.

@@ -140,7 +140,7 @@ Result<void> delete_saved(const OperatorCall& call) {
   return run_backup_job(call, "DELETE", backup_path(call));
 }
 
-// A node of an earlier version does not say it, but names what has followed the backup.
+// Older nodes do not report that a backup was skipped. For them, it is inferred from what has followed the backup.
 bool is_skipped(const json& backup) {
   const json before = backup.value("before", json()), keys = backup.value("keys", json());
   const RetentionNotes notes{.before = before.is_string() ? before.get<std::string>() : ""};
@@ -160,7 +160,7 @@ Result<json> chosen_backup(const OperatorCall& call) {
   std::string skipped;
   for (const json& one : all) {
     if (one.at("id") == id) return one;
-    const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is damaged.
+    const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is corrupt.
     if (id != "latest" || (call.input.has("--at") && (at_ms == 0 || at_ms > *until_ms))) continue;
     if (!is_skipped(one)) return one;
     if (skipped.empty()) skipped = one.at("id").get<std::string>();
@@ -210,7 +210,8 @@ Result<std::string> replacement_text(const OperatorCall& call, const json& backu
 
 Result<void> restore_saved(const OperatorCall& call) {
   const Result<json> chosen = chosen_backup(call);
-  // A job waits for a store that is away, and says best what is wrong with one. Its result names the backup.
+  // Start the job even if the backup could not be looked up. The job waits for an unreachable store, gives the better
+  // error message, and names the backup in its result.
   if (!chosen && !call.input.has("--at") && !call.input.has("--replace"))
     return run_backup_job(call, "POST", backup_path(call) + "/restore");
   CAIRN_TRY(const json backup, chosen);

@@ -74,7 +74,8 @@ std::string lab_status_view(const json& lab) {
 }
 
 Result<void> show_lab_status(const OperatorCall& call) {
-  CAIRN_TRY(json views, call_lab(call, "GET", "/v1/lab/views"));  // first, for it may take a second
+  // This request goes first, because it may take a second.
+  CAIRN_TRY(json views, call_lab(call, "GET", "/v1/lab/views"));
   CAIRN_TRY(json lab, call_lab(call, "GET", "/v1/lab"));
   lab["views"] = std::move(views);
   call.show(lab, lab_status_view);
@@ -99,7 +100,7 @@ Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& 
   try {
     return run(call);
   } catch (const json::exception&) {
-    return lab_unreachable_error(call);  // but something else that speaks JSON
+    return lab_unreachable_error(call);  // Some other server has answered with JSON.
   }
 }
 
@@ -129,7 +130,7 @@ CliCommand lab_link_command(std::string_view name, std::string_view summary, std
   return lab_command(name, summary, std::move(arguments), [name](const OperatorCall& call) -> Result<void> {
     if (call.number("ms") > kLinkDelayMsMax)
       return Error{ErrorCode::kInvalidArgument, fmt::format("a delay is at most {} ms", kLinkDelayMsMax)};
-    // An unset variable of a script must not turn one link into all.
+    // An empty argument, as from an unset shell variable, must not select all links.
     if (call.input.text("a", "all").empty() || call.input.text("b", "all").empty())
       return Error{ErrorCode::kInvalidArgument, "a side is empty: name a node or a site"};
     const std::string path = call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"});

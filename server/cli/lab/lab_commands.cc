@@ -32,7 +32,7 @@ int start_demo(const CliInput& input) {
   options.tls = input.has("--tls");
   const std::string sites = input.text("--sites");
   for (const auto site : std::views::split(sites, ',')) options.sites.emplace_back(std::string_view(site));
-  if (input.has("--sites") && sites.empty()) options.sites.emplace_back();  // which is no name
+  if (input.has("--sites") && sites.empty()) options.sites.emplace_back();  // The empty name is refused later.
   options.settings = input.settings;
   return run_demo(options);
 }

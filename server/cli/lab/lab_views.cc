@@ -22,7 +22,7 @@ json lab_node_json(const RigNode& node) {
           {"admin_addr", node.place.admin}};
 }
 
-// Null: it has not answered, or has died in the middle of its answer.
+// Returns null if the node has not answered, or its answer is incomplete.
 json parse_node_status(const HttpAnswer& answer, uint64_t node) {
   if (answer.status != 200) return {};
   try {

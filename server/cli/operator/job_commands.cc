@@ -13,7 +13,7 @@ using nlohmann::json;
 
 std::string job_path(const OperatorCall& call) { return "/v1/jobs/" + url_text(call.input.text("job")); }
 
-// A snapshot is a job of its two nodes only.
+// Returns the node to ask about the job. Only the sender and the receiver of a snapshot know its job.
 Result<AdminClient> node_of_job(const OperatorCall& call) {
   if (call.number("--node") == 0) return call.client;
   CAIRN_TRY(const std::vector<ClusterMember> members, members_of(call.client, call.number("--node")));
@@ -30,7 +30,7 @@ bool has_result(const AdminClient& node, const std::string& id) {
   return !id.starts_with("snapshot-") && node.get("/v1/jobs/" + url_text(id)).value_or(json()).contains("reason");
 }
 
-// Waits for a job that leaves no result. A merge goes on under other ids, and is done when its range is gone.
+// Waits for a job that leaves no result. A merge continues under other ids, and is done when its range is gone.
 Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   json first;
   const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };

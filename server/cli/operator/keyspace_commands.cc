@@ -16,7 +16,7 @@ namespace {
 
 using nlohmann::json;
 
-// An option, and where its value stands in the body of a request. The word `default` takes a choice back.
+// An option, and the position of its value in the request body. The value `default` resets the setting.
 struct KeyspaceOption {
   CliArgument argument;
   const char* pointer;
@@ -73,7 +73,7 @@ json zones_value(std::string_view text) {
   return zones.empty() ? json::array({""}) : zones;
 }
 
-// What is no number stays text, and the node names it.
+// A value that is not a number is sent as text, so that the node reports the error.
 json option_value(const CliArgument& argument, const CliInput& input) {
   if (argument.many) return input.given.find(argument.name)->second;
   if (argument.value.empty()) return true;
@@ -188,7 +188,7 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
   return send_keyspace(call, "PATCH", keyspace_path(call), body);
 }
 
-// What is not UTF-8 comes percent-encoded, under another name.
+// The API sends bytes that are not UTF-8 percent-encoded, in a field with another name.
 JsonView bytes_cell(std::string name) {
   return [name = std::move(name)](const json& item) {
     const auto escaped = item.find(name + "_escaped");

@@ -142,7 +142,8 @@ Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, 
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("--node takes the number or name of a node, or all, not '{}'", chosen)};
   CAIRN_TRY(std::vector<ClusterMember> members, members_of(client, number("--node")));
-  // The asked node passes the requests on, so it comes last. A change of its TLS or its secret could cut that way.
+  // The contacted node forwards the requests, so it is changed last. A change of its TLS settings or its secret could
+  // make the others unreachable.
   std::ranges::stable_partition(members, [](const ClusterMember& one) { return !one.client || one.client->node != 0; });
   std::map<uint64_t, json> by_node;
   std::set<uint64_t> failed;
@@ -200,7 +201,7 @@ int exit_code_of(const Error& error) {
 
 CliCommand operator_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
                             OperatorRun run) {
-  // Where --key names a key of the data, that of a certificate lies beside it.
+  // If the command uses --key for a database key, the TLS private key is looked for next to the certificate.
   const bool has_own_key = std::ranges::count(arguments, "--key", &CliArgument::name) > 0;
   std::ranges::copy_if(connection_options(), std::back_inserter(arguments),
                        [&](const CliArgument& option) { return !has_own_key || option.name != "--key"; });

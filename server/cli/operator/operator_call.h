@@ -33,8 +33,8 @@ struct OperatorCall {
   // `destroys` it asks for confirmation first.
   Result<nlohmann::json> order(const std::string& method, const std::string& path, bool destroys = false) const;
 
-  // Shows what `work` gives at the asked node, or at those of --node. It goes on after a node has failed, but not after
-  // a wrong request.
+  // Shows what `work` gives at the asked node, or at those of --node. It continues after a node has failed, but not
+  // after a wrong request.
   using NodeWork = std::function<Result<nlohmann::json>(const AdminClient&)>;
   Result<void> on_nodes(const NodeWork& work, const JsonView& view, std::string_view otherwise = {}) const;
   Result<void> ask_nodes(const std::string& method, const std::string& path, const JsonView& view) const;

@@ -13,7 +13,7 @@ namespace {
 
 using nlohmann::json;
 
-constexpr uint64_t kTransferLimit = 60;  // s
+constexpr uint64_t kTransferLimit = 60;  // in seconds
 constexpr int kOrderAttempts = 50, kOrderPauseMs = 100;
 
 std::string range_path(const OperatorCall& call, std::string_view action = {}) {
@@ -59,7 +59,7 @@ Result<void> list_ranges(const OperatorCall& call) {
   return {};
 }
 
-// The order before may have ended so lately that the system range has no report of the range yet.
+// Retries temporary refusals. Just after an earlier change, the system range may have no report of the range yet.
 Result<json> post_with_retries(const OperatorCall& call, const std::string& path) {
   const auto may_pass = [](const Error& error) {
     return error.code == ErrorCode::kUnsupported && error.message.contains(kJustNow);
@@ -71,7 +71,8 @@ Result<json> post_with_retries(const OperatorCall& call, const std::string& path
   }
 }
 
-// An order may be taken back before its job was seen, so the outcome counts too. `is_done` gets the range, or null.
+// A change may be cancelled before its job was seen, so the resulting range is checked too. `is_done` gets the range,
+// or null.
 Result<void> change_range_and_wait(const OperatorCall& call, const std::string& path,
                                    const std::function<bool(const json&)>& is_done) {
   CAIRN_TRY(const json granted, post_with_retries(call, path));
@@ -90,7 +91,7 @@ Result<void> change_range_and_wait(const OperatorCall& call, const std::string& 
 
 Result<void> split_range(const OperatorCall& call) {
   return change_range_and_wait(call, call.with_query(range_path(call, "/split"), {"--slot", "--key"}),
-                               [](const json&) { return true; });  // nobody can take it back
+                               [](const json&) { return true; });  // This change cannot be cancelled.
 }
 
 Result<void> merge_range(const OperatorCall& call) {

@@ -1,4 +1,4 @@
-// cairnd recover: every survivor is asked before the first one is told.
+// cairnd recover. Every surviving node must accept a dry run before any of them starts the recovery.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -31,7 +31,8 @@ std::string recovery_view(const json& plan) {
          terminal_text(plan.at("effect").get<std::string>()) + "\n";
 }
 
-// Each has agreed to a dry run. One that was told in an earlier run is told again, which does no harm.
+// Returns the surviving nodes, after each has accepted a dry run. Nodes that have started the recovery in an earlier
+// run are included, because repeating it is harmless.
 Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const json& plan, const std::string& path) {
   CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
   std::vector<ClusterMember> survivors{ClusterMember{cluster.at("node").get<uint64_t>(), call.client}};

@@ -70,7 +70,7 @@ Result<void> flush_replicas(const OperatorCall& call) {
   });
 }
 
-// One range after another: that shows how far it is, and leaves the other ranges their compactions.
+// Compacts one range at a time, so that progress can be shown and the other ranges can still compact.
 Result<json> compact_node(const OperatorCall& call, const AdminClient& node) {
   CAIRN_TRY(const json tablets, node.get(with_replica_filter(call, "/v1/storage/levels")));
   uint64_t bytes = 0;
@@ -85,7 +85,7 @@ Result<json> compact_node(const OperatorCall& call, const AdminClient& node) {
     line.show(left);
     const std::string query = "?range=" + tablets.at(i).at("range").dump();
     const Result<json> answer = node.call("POST", "/v1/storage/compact" + query);
-    if (!answer && answer.error().code == ErrorCode::kNotFound) continue;  // it has left the node
+    if (!answer && answer.error().code == ErrorCode::kNotFound) continue;  // The range has moved off this node.
     if (!answer) return answer;
     if (answer->at("ranges_failed") != 0) return Error{ErrorCode::kIoError, answer->at("error").get<std::string>()};
     if (answer->at("complete").get<bool>()) continue;

@@ -11,7 +11,7 @@
 namespace cairn::server {
 
 struct CliArgument {
-  std::string_view name;   // "--port" for an option, "range" for a word in its place
+  std::string_view name;   // "--port" for an option, "range" for a positional argument
   std::string_view value;  // how help shows the value, such as "N"; empty: a flag
   std::string_view help;
   bool required = false;
@@ -37,7 +37,8 @@ struct CliCommand {
   std::vector<CliArgument> arguments = {};
   bool takes_settings = false;
   std::function<int(const CliInput&)> run = {};  // gives the exit code; none: this is the heading of a group
-  std::vector<std::string_view> fixed = {};      // options that it lacks because their choice can never be changed
+  // Options that the command refuses because their setting can never be changed.
+  std::vector<std::string_view> fixed = {};
 };
 
 using CliTable = std::vector<CliCommand>;

@@ -11,7 +11,7 @@ namespace {
 
 bool continues_character(char byte) { return (static_cast<unsigned char>(byte) & 0xC0U) == 0x80U; }
 
-// Of the first character, if it is harmless; else 0.
+// Returns the length in bytes of the first character if it is safe to print, and otherwise 0.
 size_t harmless_bytes(std::string_view text) {
   const auto first = static_cast<unsigned char>(text.front());
   if (first < 0x80) return first >= ' ' && first != 0x7F ? 1 : 0;

@@ -39,7 +39,7 @@ Result<void> check_graded_locks(const NodeLocks& before, const NodeLocks& after)
   return {};
 }
 
-// The author is told of an idle setting when it becomes idle, and when a password that is idle gets another value.
+// Reports settings that protect nothing: when a setting loses its effect, and when an unused password is changed.
 Result<void> check_idle_settings(const AccessSettings& before, const AccessSettings& after, const Intent& intent,
                                  Words& remarks) {
   const std::vector<IdleSetting> known = idle_settings(before);

@@ -19,7 +19,8 @@ Error line_error(size_t number, std::string_view why) { return rule_error(fmt::f
 std::vector<std::string_view> lines_of_file(std::string_view text) {
   std::vector<std::string_view> lines;
   while (!text.empty()) {
-    if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // also where files were joined
+    // Skips a byte order mark, which concatenated files may have on any line.
+    if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
     const size_t end = std::min(text.find_first_of("\r\n"), text.size());
     lines.push_back(text.substr(0, end));
     text.remove_prefix(std::min(text.size(), end + (text.substr(end).starts_with("\r\n") ? 2 : 1)));

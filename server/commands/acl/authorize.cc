@@ -30,7 +30,7 @@ bool may_cause_eviction(const Invocation& command) {
   return false;
 }
 
-// One command before one selector. Each part says whether it is allowed.
+// Checks one command against one ACL selector. Each check returns true if its part is allowed.
 class Hearing {
  public:
   Hearing(const Selector& selector, const Invocation& command, const AccessContext& context)
@@ -63,7 +63,7 @@ class Hearing {
   bool database(uint32_t number) {
     return selector_.allows_database(number) || deny(Reason::kDatabase, std::to_string(number));
   }
-  // The command refuses what is no number of a database.
+  // An invalid database number passes here, because the command itself refuses it.
   bool database(std::string_view word) {
     int64_t number = 0;
     return !parse_integer(word, number) || number < 0 || number > INT32_MAX || database(static_cast<uint32_t>(number));
@@ -130,7 +130,8 @@ class Hearing {
       }
       case RequiredPermissions::Unnamed::kIndex: break;
     }
-    // An index can refuse writes, and take its hashes along when it goes.
+    // Changing an index needs write access to its keys: an index can refuse writes, and dropping it can delete its
+    // hashes.
     const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
     if (selector_.allows_prefix({}, need)) return true;
     // The command must not run: it would ask the system range, and could find an index that was made after this

@@ -12,7 +12,7 @@
 
 namespace cairn::server::acl {
 namespace {
-constexpr size_t kPatternsMax = 10'000;  // of keys, of channels; numbers of databases
+constexpr size_t kPatternsMax = 10'000;  // The limit on key patterns, on channel patterns, and on database numbers.
 
 bool has_blank(std::string_view text) { return text.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos; }
 // In Redis 7.0 no star matches the empty name.

@@ -18,7 +18,8 @@ constexpr std::string_view kTooDenseForBitop =
     "ERR BITOP works on at most 33554432 bytes, not counting stretches of zeros in all its sources; nothing was "
     "changed";
 
-// From kOne on they need kLaterCommandsLevel. From kDiff on they set the first source against the union of the others.
+// kOne and later operators need kLaterCommandsLevel. kDiff and later ones combine the first source with the union of
+// the others.
 enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr };
 constexpr auto kBitOpNames =
     std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
@@ -89,7 +90,7 @@ Answered fold(EvalContext& ctx, BitOp op, BitopResult& result, std::string& seen
   return go_on(ctx, state);
 }
 
-// The sources whose bits count. A second time changes nothing, or undoes the first with XOR and ONE.
+// Returns the sources that affect the result. A repeated source changes nothing, or cancels out with XOR and ONE.
 std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
   std::vector<std::string_view> sorted(keys.begin(), keys.end()), counting;
   std::sort(sorted.begin(), sorted.end());
@@ -102,7 +103,7 @@ std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
   return counting;
 }
 
-// One source after another: of long ones only the result is in memory.
+// Combines one source at a time, so that for long strings only the result is held in memory.
 Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& result) {
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
@@ -113,7 +114,7 @@ Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& res
   return first_apart ? fold(ctx, op, result, seen, sources[0]) : std::nullopt;
 }
 
-// Goes on with the length of the longest source. All rows are asked for together.
+// Sets `longest` to the length of the longest source. All missing rows are fetched together.
 Answered longest_source(EvalContext& ctx, Argv keys, size_t& longest) {
   const Asking asking(ctx);
   bool needs_rows = false;
@@ -146,7 +147,7 @@ Answered add_stored_blocks(EvalContext& ctx, std::string_view source, std::set<u
   return blocks.size() * kBitopBlockBytes > kStringBytesMax ? fail(ctx, kTooDenseForBitop) : Answered();
 }
 
-// Goes on with the ranges of a result of `length` bytes, and with their bytes as they are before the first source.
+// Sets up the byte ranges of a result of `length` bytes, and gives them their initial content.
 Answered begin_result(EvalContext& ctx, BitOp op, Argv sources, size_t length, BitopResult& result) {
   if (length <= kStringBytesMax) {
     result.ranges = {{0, length, true}};
@@ -172,7 +173,8 @@ Answered store_sparse(EvalContext& ctx, KeyAccess& target, const BitopResult& re
   target.drop();
   StringEditor editor(ctx, target);
   if (const Answered answered = editor.load(result.ranges))
-    return answered == EvalStatus::kDone ? EvalStatus::kRefused : *answered;  // A refusal brings the target back.
+    // kRefused rolls back the change of the target.
+    return answered == EvalStatus::kDone ? EvalStatus::kRefused : *answered;
   std::string_view bytes = result.bytes;
   for (const ByteRange& range : result.ranges) {
     editor.write(range.offset, bytes.substr(0, range.size));
@@ -195,7 +197,8 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   if (op == BitOp::kNot && argv.size() != 4) {
     return fail(ctx, "ERR BITOP NOT must be called with a single source key.");
   }
-  const bool target_missing = KeyAccess(ctx, argv[2]).load() == KeyState::kNeedsRows;  // asked for with the others
+  // Loading the target now fetches its row together with those of the sources.
+  const bool target_missing = KeyAccess(ctx, argv[2]).load() == KeyState::kNeedsRows;
   size_t longest = 0;
   if (const Answered answered = longest_source(ctx, argv.subspan(3), longest)) return *answered;
   if (target_missing) return EvalStatus::kNeedsRows;

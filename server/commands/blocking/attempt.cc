@@ -22,7 +22,7 @@ EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view er
   return EvalStatus::kDone;
 }
 
-// "$" means the newest entry of this moment, also under later leaders.
+// Resolves XREAD's "$" to the newest id now, so that it keeps its meaning after a change of leader.
 EvalStatus answer_nothing(EvalContext& ctx, const Attempt& attempt) {
   const Argv ids = attempt.argv.last(attempt.wait.keys.size());
   if (attempt.wait.takes() || std::ranges::find(ids, "$") == ids.end()) return answer_verdict(ctx, Verdict::kNothing);

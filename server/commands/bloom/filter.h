@@ -44,7 +44,7 @@ class Filter {
   bool usable() { return rows.usable(); }  // False: the command ends, as with Collection::usable().
   bool exists() const { return !shape.layers.empty(); }
   void create(double error_rate, uint64_t capacity, uint64_t expansion);
-  // These go on behind a row that is not in memory, so that all such rows are fetched together.
+  // These continue past a row that is not in memory, so that all such rows are fetched together.
   bool contains(std::string_view item);
   Added add(std::string_view item);
   void save(std::string_view event);  // Writes the header, if anything has changed.

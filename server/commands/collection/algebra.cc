@@ -27,14 +27,14 @@ class MemberCursor {
         piece_rows_(std::clamp(kRowsOfAllPieces / sources.size(), kPieceRowsMin, kPieceRowsMax)) {}
 
   size_t source() const { return source_; }
-  // The row lasts until the next peek() behind an advance(). It is null at the end.
+  // Returns the current row, or null at the end. It is valid until the first peek() after an advance().
   const SourceRow* peek() {
     count_step();
     if (next_ == piece_.size() && !ended_) refill();
     return next_ < piece_.size() ? &piece_[next_] : nullptr;
   }
   void advance() { ++next_; }
-  // The cursor goes on to this row, and returns its value.
+  // Advances the cursor to the named row, and returns its value.
   std::optional<std::string_view> find(std::string_view name) {
     const SourceRow* row = peek();
     for (; row != nullptr && row->name < name; row = peek()) advance();
@@ -88,7 +88,7 @@ class MergedMembers {
     for (const size_t source : chosen) enter(cursors_.emplace_back(sources, source));
   }
 
-  // The name is null at the end.
+  // Returns the lowest remaining row name, or null at the end.
   const std::string* lowest() {
     for (MemberCursor* cursor : taken_) {
       cursor->advance();
@@ -171,7 +171,7 @@ void subtract(std::deque<Collection>& sources, const CombinedVisit& visit) {
 // Searching a packed set costs less than sorting it.
 bool is_packed_set(Collection& source) { return source.packed() != nullptr && source.encoding() == Encoding::kSet; }
 
-// The smallest source drives, so no other one is asked more often than it has members.
+// Iterates over the smallest source and looks its members up in the others, which bounds the number of lookups.
 void intersect(std::deque<Collection>& sources, const CombinedVisit& visit) {
   const auto smallest = std::ranges::min_element(sources, {}, &Collection::count);
   const auto driver = static_cast<size_t>(smallest - sources.begin());

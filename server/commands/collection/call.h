@@ -16,7 +16,7 @@ inline constexpr int64_t kIntegerMax = std::numeric_limits<int64_t>::max();
 inline constexpr std::string_view kMustBePositive = "ERR value is out of range, must be positive";
 
 // One evaluation of a command on a collection. It remembers its first failure. A read that fails finds nothing, and the
-// command goes on, so that all rows that are not in memory can be fetched together. finish() then discards the reply,
+// command continues, so that all rows that are not in memory can be fetched together. finish() then discards the reply,
 // and the evaluator discards the writes.
 class Call {
  public:
@@ -102,7 +102,7 @@ template <class Type, class Pop>
 void pop_from_first(Call& call, Argv keys, Pop pop) {
   for (const std::string_view key : keys) {
     Type collection(call, key);
-    if (!call.ok()) continue;  // The loop goes on, to name the missing rows of the other keys too.
+    if (!call.ok()) continue;  // The loop continues, to name the missing rows of the other keys too.
     if (!collection.usable()) return;
     if (collection.size() > 0) return pop(key, collection);
   }

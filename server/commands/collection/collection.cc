@@ -197,7 +197,7 @@ void Collection::discard(std::string_view prefix) {
   }
 }
 
-// At most 255 prefixes for each byte from the first one that differs.
+// Uses prefix deletions: at most 255 for each byte position, from the first one in which `from` and `to` differ.
 void Collection::discard_passed(std::string_view from, std::string_view to) {
   const auto same = static_cast<size_t>(std::ranges::mismatch(from, to).in1 - from.begin());
   const bool upwards = from < to;

@@ -70,7 +70,7 @@ class Collection {
   }
   // The returned view lasts until the row is written.
   std::optional<std::string_view> get(std::string_view name);
-  // Visits the rows of the interval. False: rows are missing.
+  // Visits the rows of the interval. Returns false if rows must be fetched first.
   bool scan(const Interval& names, const Scan& how, const Visit& visit);
   // names() returns the first `count` names of the interval, and name_at() the name that follows `skipped` others.
   std::vector<std::string> names(const Interval& names, End from, uint64_t count);
@@ -89,8 +89,8 @@ class Collection {
   void drop(bool keep_expiry = false);
   // Deletes all rows at once, for a type that then puts back what stays. Expiry and encoding stay too.
   void start_over();
-  // Says that a new collection is certain to be saved with so many elements. A large one is then not gathered in memory
-  // first.
+  // Says that a new collection is certain to be saved with this many elements. A large one is then not gathered in
+  // memory first.
   void reserve(uint64_t elements);
   // Writes the meta row, or deletes the key if it is empty and no stream. Only announce() and announce_stored() may
   // follow.

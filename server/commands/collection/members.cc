@@ -13,7 +13,7 @@
 namespace cairn::server {
 namespace {
 constexpr std::string_view kMemberPart = "e";
-constexpr size_t kMemberAt = 5;  // behind the part and the hash
+constexpr size_t kMemberAt = 5;  // The offset of the member in a row name, after the part byte and the hash.
 constexpr uint64_t kRepeatedMax = 1u << 20;
 constexpr uint64_t kHashEnd = uint64_t{1} << 32;
 
@@ -127,7 +127,7 @@ std::vector<uint64_t> random_places(Collection& rows, int64_t count) {
   const uint64_t wanted = repeats ? static_cast<uint64_t>(-count) : std::min(static_cast<uint64_t>(count), rows.count);
   if (repeats && wanted > kRepeatedMax) call.refuse("ERR value is out of range");
   std::vector<uint64_t> places;
-  std::unordered_map<uint64_t, uint64_t> moved;  // by the first steps of a Fisher-Yates shuffle
+  std::unordered_map<uint64_t, uint64_t> moved;  // The positions that a partial Fisher-Yates shuffle has swapped.
   const auto at = [&](uint64_t i) { return moved.contains(i) ? moved[i] : i; };
   for (uint64_t i = 0; i < wanted && call.spend(2) && call.hold(sizeof i); ++i) {
     const uint64_t first = repeats ? 0 : i, drawn = first + call.ctx.rows.random() % (rows.count - first);

@@ -10,7 +10,8 @@ namespace cairn::server {
 namespace {
 constexpr std::string_view kNegativeTimeout = "ERR timeout is negative";
 constexpr std::string_view kHugeTimeout = "ERR timeout is out of range";
-constexpr int64_t kTimeoutMaxMs = INT64_MAX - (int64_t{1} << 41);  // Redis adds the time of day
+// Leaves room for the current time, which Redis adds to a timeout.
+constexpr int64_t kTimeoutMaxMs = INT64_MAX - (int64_t{1} << 41);
 
 bool parse_stream_wait(Argv argv, Wait& wait) {
   bool blocks = false;
@@ -67,7 +68,7 @@ std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv) {
 std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key) {
   std::vector<std::string_view> words(argv.data(), wait.keys.data());
   Argv rest = argv.subspan(words.size() + wait.keys.size());
-  if (wait.type == ValueType::kStream) rest = rest.subspan(key, 1);  // its id
+  if (wait.type == ValueType::kStream) rest = rest.subspan(key, 1);  // Keep only the id that belongs to this stream.
   if (spec.movable_keys.kind == MovableKeys::Kind::kCounted) words.back() = "1";
   words.push_back(wait.keys[key]);
   words.insert(words.end(), rest.begin(), rest.end());

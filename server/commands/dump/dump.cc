@@ -1,4 +1,4 @@
-// It writes the oldest encoding that holds the value, so that as many versions of Redis as possible read it.
+// Writes each value in the oldest RDB encoding that can hold it, so that as many versions of Redis as possible read it.
 #include "server/commands/dump/dump.h"
 
 #include <algorithm>
@@ -51,7 +51,7 @@ class StreamNodes {
     put_string(nodes_, listpack(head + std::exchange(items_, {})));
     ++count_;
   }
-  const std::string& bytes() const { return nodes_; }  // of those that are ended
+  const std::string& bytes() const { return nodes_; }  // Returns the completed nodes.
   uint64_t count() const { return count_; }
 
  private:
@@ -98,7 +98,8 @@ class Dump {
     return out_;
   }
   bool begun() const { return place_.stage != Stage::kStart; }
-  // False: it goes on at that item the next time. `more`: bytes that are not in the output yet.
+  // Returns false if the output is full; the next call then resumes at `item`. `more` counts bytes that are not in the
+  // output yet.
   bool has_room(std::string_view item, size_t more = 0) {
     stopped_ = out_.size() + more >= form_.bytes_max;
     if (stopped_) place_.name = item;
@@ -111,7 +112,7 @@ class Dump {
   StreamId next_id() const { return {place_.ms, place_.sequence}; }
   void set_resume_id(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
 
-  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not go on within a string.
+  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not continue within a string.
   void text(KeyAccess& key) {
     constexpr size_t kPartBytes = 1U << 20U;
     const size_t length = key.text_size();
@@ -197,7 +198,7 @@ class Dump {
     for (const HashField& field : fields) add_field(field.name, field.value, 0);
   }
 
-  // False: all its fields are due, or rows are missing.
+  // Returns false if all fields have expired, or rows must be fetched first.
   bool begin_hash(KeyAccess& key) {
     const auto ahead = FieldExpiries(call_.ctx, key).look_ahead();
     if (!ahead) call_.rows_missing();
@@ -260,7 +261,7 @@ class Dump {
     }
   }
 
-  // The number of the nodes stands in front of them. So those of a long stream are made twice.
+  // RDB has the number of nodes before the nodes. So a long stream is encoded twice, first only to count them.
   void add_entries(Stream& stream) {
     StreamNodes nodes(form_.dialect);
     stream.visit_all(next_id(), [&](StreamId id, Argv fields) {
@@ -311,7 +312,7 @@ class Dump {
     }
   }
 
-  // Those of the group, or only the ids of a consumer's. False: more follow.
+  // Writes the pending entries of the group, or only the pending ids of one consumer. Returns false if more remain.
   bool add_deliveries(Group& group, std::optional<std::string_view> consumer) {
     const size_t most = form_.bytes_max / sizeof(StreamId) + 1;
     std::vector<Delivery> deliveries = group.deliveries({.low = next_id(), .limit = most + 1, .consumer = consumer});

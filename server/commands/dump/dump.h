@@ -1,4 +1,4 @@
-// The encoder of values, for DUMP and for files. It can stop inside a value, and go on elsewhere with the same rows.
+// The encoder of values, for DUMP and for files. It can stop inside a value, and continue elsewhere with the same rows.
 #pragma once
 
 #include <cstdint>
@@ -28,7 +28,7 @@ const Dialect* find_dialect(std::string_view name);
 
 struct DumpForm {
   const Dialect& dialect;
-  size_t bytes_max = 0;  // The output stops at the first item beyond so many bytes.
+  size_t bytes_max = 0;  // The output stops at the first item beyond this many bytes.
   bool record = false;   // The value is written as in an RDB file, with its expiry and its key.
 };
 
@@ -38,7 +38,7 @@ struct DumpPlace {
   // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry. In a JSON
   // document or a string, the bytes of its text that are written.
   uint64_t number = 0;
-  uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump goes on.
+  uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump continues.
   std::string name = {};          // The name of the next item or consumer.
 };
 

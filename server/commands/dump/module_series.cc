@@ -29,7 +29,7 @@ class CompressedChunk {
  public:
   CompressedChunk(std::string_view bytes, Sample first) : bytes_(bytes), ms_(first.ms), value_bits_(first.bits()) {}
 
-  std::optional<Sample> next() {  // None: the chunk is damaged.
+  std::optional<Sample> next() {  // None: the chunk is corrupt.
     step_ms_ += read_change_of_step();
     ms_ += step_ms_;
     if (read(1) != 0) {
@@ -142,7 +142,7 @@ class ModuleSeriesReader {
     }
   }
 
-  // Reads up to the next text, or to the end, and returns at most so many of the last parts. A real counts as 0.
+  // Reads up to the next text, or to the end, and returns at most this many of the last parts. A real counts as 0.
   std::deque<uint64_t> read_last_numbers(size_t most) {
     std::deque<uint64_t> numbers;
     while (parts_.next() != kModuleText && parts_.next() != kModuleEnd) {

@@ -8,7 +8,7 @@
 namespace cairn::server::rdb {
 namespace {
 constexpr std::string_view kEndMark = "\xff";
-constexpr uint8_t kLongLength = 254;  // of ziplists and zipmaps: 4 bytes follow
+constexpr uint8_t kLongLength = 254;  // In ziplists and zipmaps, this byte announces a length of 4 bytes.
 
 bool read_listpack_item(Decoder& in, const ItemSink& add) {
   const size_t first = in.u8();
@@ -47,7 +47,7 @@ size_t short_or_long_length(Decoder& in) {
   return first == kLongLength ? in.u32() : first;
 }
 
-// The number of items, and the items up to the end mark.
+// Reads the item count, and then the items up to the end marker.
 template <class ReadItem>
 bool read_counted(Decoder& in, ReadItem read_item) {
   const size_t announced = in.u16();
@@ -77,7 +77,7 @@ bool read_ziplist(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
   const size_t size = in.u32(), last_item = in.u32();
   return size == bytes.size() && last_item < size && read_counted(in, [&] {
-           short_or_long_length(in);  // of the item before
+           short_or_long_length(in);  // Skips the length of the previous item.
            return read_ziplist_item(in, add);
          });
 }

@@ -77,7 +77,7 @@ inline constexpr uint64_t kJsonAsText = 3, kJsonAsCbor = 4;
 void put_packed(std::string& items, std::string_view bytes, bool shortest = false);
 void put_packed(std::string& items, int64_t number);
 std::string listpack(std::string_view items);
-// Each item ends with its own length, in so many bytes. For 16,383 and 2,097,151 Redis 8.8 and Valkey 9.1 need the
+// Each item ends with its own length, in this many bytes. For 16,383 and 2,097,151 Redis 8.8 and Valkey 9.1 need the
 // `shortest` form, and older servers one byte more.
 size_t back_length_bytes(size_t length, bool shortest = false);
 

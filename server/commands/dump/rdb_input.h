@@ -11,7 +11,7 @@
 
 namespace cairn::server::rdb {
 
-using Admit = std::function<bool(size_t bytes)>;  // This callback is asked before so many bytes of memory are taken.
+using Admit = std::function<bool(size_t bytes)>;  // This callback is asked before this many bytes of memory are taken.
 
 // The reader accepts any bytes. After the first fault every read gives zero or nothing, which ends every loop.
 class Input {

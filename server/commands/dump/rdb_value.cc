@@ -56,7 +56,8 @@ class ValueReader {
       need(names.insert(value_.items[i]).second, "a member or field occurs twice");
   }
 
-  // Behind an element, field or entry of so many items. If it has overfilled the piece, it begins the next one.
+  // Call this after each element, field or entry, which has `items` items. If it overfills the piece, it starts the
+  // next piece.
   void end_element(size_t items) {
     const size_t before = std::exchange(ended_bytes_, piece_bytes_);
     if (piece_bytes_ <= cutting_.piece_bytes || value_.items.size() <= items) return;
@@ -97,7 +98,8 @@ class ValueReader {
     for (uint64_t left = length(); left > 0 && in_.ok(); --left) read_one();
   }
 
-  // An element has `items` items, and then one more for `other` if there is that.
+  // Reads a packed container whose elements have `items` items each. If `other` is set, it gets one further item of
+  // each element.
   void unpack(Container container, size_t items = 1, const ItemSink& other = {}) {
     const size_t period = items + (other ? 1 : 0);
     const std::string packed = text();
@@ -302,7 +304,7 @@ class ValueReader {
     value_.last_id = id();
     need(newest_ <= value_.last_id, "the last id of the stream does not fit its entries");
     if (type >= Type::kStream) {
-      id();  // of the first entry
+      id();  // Skips the id of the first entry.
       value_.highest_deleted = id();
       value_.added = length();
     }
@@ -315,8 +317,8 @@ class ValueReader {
 
   // Redis remembers what each producer has sent lately, for an option of XADD that Cairn lacks.
   void skip_producers() {
-    length();  // for how long
-    length();  // how many of each
+    length();  // how long ids are remembered
+    length();  // how many ids are remembered per producer
     repeat([&] {
       value_.had_producers = true;
       text();
@@ -325,11 +327,11 @@ class ValueReader {
         id();
       });
     });
-    length();  // the entries that came so
-    length();  // and the repeated ones
+    length();  // the number of entries added with this option
+    length();  // the number of duplicates
   }
 
-  // Its entries give their ids as differences to that of the node, and may leave out the fields that the node names.
+  // The entries of a node store their ids relative to the node's id, and may omit the field names that the node lists.
   void read_stream_node() {
     // A node holds at least one whole entry, whose fields and values together may be as large as the largest command.
     constexpr size_t kNodeBytesMax = size_t{80} << 20;
@@ -356,7 +358,7 @@ class ValueReader {
       const bool shared = (flags & kEntryHasNodeFields) != 0;
       const size_t before = value_.items.size(), pairs = shared ? fields.size() : number();
       for (size_t i = 0; i < pairs && add(shared ? fields[i] : next()); ++i) add(next());
-      number();  // of the entry's items, for going backwards
+      number();  // Skips the entry's item count, which Redis uses to iterate backwards.
       (flags & kEntryDeleted) != 0 ? drop_entry(before) : add_entry(id, 2 * pairs);
     }
     need(at == items.size());
@@ -417,10 +419,10 @@ class ValueReader {
   const uint16_t version_;
   const Admit& admit_;
   const PieceOptions& cutting_;
-  const uint64_t long_texts_;  // in front of this value
+  const uint64_t long_texts_;  // The input's count of oversized strings before this value began.
   Value value_;
-  size_t piece_bytes_ = 0, ended_bytes_ = 0;  // of value_; the second without the element that is being read
-  uint64_t entries_ = 0;                      // of a stream, in all pieces
+  size_t piece_bytes_ = 0, ended_bytes_ = 0;  // The size of `value_`, with and without the element that is being read.
+  uint64_t entries_ = 0;                      // The number of stream entries in all pieces so far.
   StreamId oldest_, newest_;
 };
 }  // namespace
@@ -482,7 +484,7 @@ static std::string end_payload(std::string out, const Value& stream, const std::
 std::string groups_payload(const std::map<std::string, StreamGroup>& groups) { return end_payload({}, {}, groups); }
 
 std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max) {
-  constexpr size_t kItemBytes = 64;  // of a group, a consumer or a delivery, besides names
+  constexpr size_t kItemBytes = 64;  // The estimated size of a group, consumer or pending entry, without names.
   std::vector<std::string> payloads;
   std::map<std::string, StreamGroup> part;
   size_t bytes = 0;
@@ -491,7 +493,7 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
     bytes = 0;
   };
   for (const auto& [name, group] : stream.groups) {
-    // The group in a part that has room for one more item.
+    // Returns the group in the current payload, after starting a new payload if one more item would not fit.
     const auto group_with_room = [&](size_t name_bytes) -> StreamGroup& {
       if (bytes != 0 && bytes + kItemBytes + name_bytes > bytes_max) end_part();
       bytes += kItemBytes + name_bytes;

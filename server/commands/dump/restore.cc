@@ -79,9 +79,9 @@ std::optional<rdb::Value> join_document(Call& call, std::string_view end) {
   return value;
 }
 
-// Without a value the command ends.
+// Returns nothing if the command must stop.
 std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
-  const bool string = payload.starts_with('\0');  // only the loop writes long ones
+  const bool string = payload.starts_with('\0');  // Long strings can be written only on the event loop.
   if (!string && !call.spend(payload.size() / 32)) return std::nullopt;
   const auto checked = rdb::check_footer(payload);
   if (!checked) {
@@ -164,7 +164,8 @@ void extend_stream(Call& call, const rdb::Value& value) {
   call.reply.ok();
 }
 
-// The old value has gone already. A document that is too large in its pieces ends in a refusal, which brings it back.
+// The old value is deleted already. If the document turns out too large, the command is refused, which rolls that
+// deletion back.
 void restore_document(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   json::Document document(call, call.argv[1]);
   document.set_expiry(expire_ms);
@@ -181,7 +182,7 @@ void restore_bloom_filter(Call& call, const rdb::Value& value, uint64_t expire_m
   rows.save(value.shape);
 }
 
-// False: the command ends.
+// Returns false if the command must stop.
 bool extend_bloom_filter(Call& call, const rdb::Value& value) {
   Collection rows(call, call.argv[1], Encoding::kBloom);
   if (!rows.usable()) return false;
@@ -192,7 +193,7 @@ bool extend_bloom_filter(Call& call, const rdb::Value& value) {
   return call.ok();
 }
 
-// The key exists, and keeps its expiry.
+// Adds the blocks of a time series or Bloom filter to an existing key, which keeps its expiry.
 void add_blocks(Call& call, const rdb::Value& value) {
   const bool added = value.type == ValueType::kSeries ? series::extend_series(call, call.argv[1], value.series)
                                                       : extend_bloom_filter(call, value);
@@ -201,7 +202,7 @@ void add_blocks(Call& call, const rdb::Value& value) {
   call.reply.ok();
 }
 
-// The key is absent.
+// Creates the key from `value`. Requires: the key does not exist.
 void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   const std::string_view key = call.argv[1];
   switch (value.type) {

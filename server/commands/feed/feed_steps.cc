@@ -14,12 +14,13 @@ namespace cairn::server::feeds {
 namespace {
 constexpr char kRowFormat = 'Q';  // No meta row and no TokenRow begins with it.
 constexpr uint64_t kPageRowsMax = 8192, kTrimmedAtOnce = 4096;
-// A queue's mark outlives its entries by so long, for a range that was away with rows that it had published.
+// The record of how far a queue is published is kept this much longer than its stream entries. A range that was offline
+// may send published rows again.
 constexpr uint64_t kMarkLifeMs = uint64_t{30} * 24 * 60 * 60 * 1000;
 constexpr std::string_view kGapEvent = "gap";
 constexpr std::string_view kMalformedBatch = "ERR internal error: a step of a feed could not be read";
 
-// The rows of feeds are of the kind of tokens. These numbers stand where the tokens of clients have 0.
+// Feeds share the row kind of idempotency tokens. These numbers replace the byte that is 0 in a token's row key.
 enum class FeedRow : uint8_t { kQueue = 1, kState = 2, kQueueMark = 3, kStreamMark = 4 };
 
 std::string feed_row_prefix(KeyspaceId keyspace, std::string_view key, FeedRow kind) {
@@ -87,8 +88,8 @@ class StreamKeeper {
     call_.count(0);
   }
 
-  // The last of the old entries stays, and becomes a gap. So exactly those readers and groups meet a gap who have not
-  // had that entry. The newest entry is never old, so a reader that has it can tell that it has missed nothing.
+  // The last expired entry is kept and rewritten as a `gap` event, so exactly those readers and groups that have not
+  // read it see a gap. The newest entry never expires, so a reader that has it can tell that it has missed nothing.
   void trim_by_age() {
     if (!open()) return;
     const uint64_t now_ms = rows_.now_ms() / 1000 * 1000, most = std::min(kTrimmedAtOnce + 1, stream_.size());
@@ -117,7 +118,7 @@ class StreamKeeper {
   }
 
  private:
-  // It says which feed has last written to the stream, and how far the stream had got by then.
+  // Records which feed has last written to the stream, and the stream's position after that write.
   struct StreamMark {
     uint64_t feed = 0, added = 0;
     StreamId last_id = {};  // It is stored from kFeedGapsLevel on.
@@ -159,7 +160,7 @@ class StreamKeeper {
     return in.bytes() == "event" && in.bytes() == kGapEvent;
   }
 
-  // False: the command ends here.
+  // Returns false if the command must stop.
   bool open() {
     const StreamMark mark = read_mark();
     if (!stream_.usable() || !call_.ok()) return false;
@@ -167,7 +168,8 @@ class StreamKeeper {
     if (!has_ids_left()) return call_.reject("ERR the stream has no ids left");
     added_before_ = stream_.added;
     const bool is_own = mark.feed == delivery_.feed;
-    // A reader scans when it meets the first gap, so that gap waits until no change can pass the feed.
+    // A reader rescans the keyspace at the first `gap` event. So that event waits until all ranges capture their
+    // changes.
     has_begun_ = is_own || delivery_.is_everywhere;
     if (has_begun_ && !is_own) add(kGapEvent, "start", 0);
     if (is_own && (added_before_ < mark.added || stream_.last_id() < mark.last_id)) add(kGapEvent, "deleted", 0);

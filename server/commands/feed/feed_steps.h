@@ -1,4 +1,4 @@
-// The rows of a feed's queues, and the internal commands that bring them into its stream
+// The rows of a change feed's queues, and the internal commands that move their events into the feed's stream
 // (docs/design/replication.md#change-feeds).
 #pragma once
 

@@ -37,9 +37,9 @@ std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::
 std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
                                             std::string_view pattern, std::string_view type);
 
-// Reply, in RESP2: array of the number of keys that were looked at, where to go on, and the keys. The next page has the
-// second as its start, or in reverse as its end; null: there is none. A value follows its key: null for another type
-// than a string, and an integer for a string that is too long for a page.
+// Reply, in RESP2: array of the number of keys that were looked at, where to continue, and the keys. The next page has
+// the second as its start, or in reverse as its end; null: there is none. A value follows its key: null for another
+// type than a string, and an integer for a string that is too long for a page.
 extern const CommandSpec kOrderedPageCommand;
 
 }  // namespace cairn::server

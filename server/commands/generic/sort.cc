@@ -87,7 +87,8 @@ class Sort {
       Collection set(call_, call_.argv[1], Encoding::kSet);
       if (!set.usable()) return false;
       visit_set(set, add);
-      if (!sorted_ && (target_ || call_.ctx.scripted)) {  // Neither a key nor a script gets an accidental order.
+      // A stored result and a script both need a deterministic order.
+      if (!sorted_ && (target_ || call_.ctx.scripted)) {
         sorted_ = alpha_ = true;
         by_ = "#";
       }
@@ -115,7 +116,8 @@ class Sort {
     return true;
   }
 
-  // Across ranges each fetch is a trip. So after a missing row the command goes on, and names all that it lacks.
+  // Across ranges each fetch is a network round trip. So the command continues after a missing row, to request all
+  // missing rows at once.
   bool names_further_rows() const { return lacks_rows_ && !call_.ctx.rows.work.exceeded(); }
 
   // "#" is the element, "a*b" a string, and "a*b->field" a field of a hash.
@@ -142,7 +144,7 @@ class Sort {
     const bool was_ok = call_.ok();
     const auto text = read_value(name, field);
     lacks_rows_ = lacks_rows_ || (rows.across_ranges && was_ok && !call_.ok());
-    // On the loop a leader would fetch one key after another, and begin again each time.
+    // Move to a background thread. On the event loop, the command would restart for every key that it fetches.
     if (!call_.ok() && !lacks_rows_) call_.expect(WorkBudget::kBackground);
     return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
   }
@@ -181,7 +183,7 @@ class Sort {
   Call& call_;
   const bool may_store_;
   bool sorted_ = true, descending_ = false, alpha_ = false;
-  bool lacks_rows_ = false;  // of a key that a pattern names, across ranges
+  bool lacks_rows_ = false;  // In a transaction across ranges, a key named by a pattern is not fetched yet.
   int64_t offset_ = 0, limit_ = -1;
   std::string_view by_ = "#";
   std::vector<std::string_view> gets_;

@@ -77,7 +77,7 @@ class GeoSearch {
     double distance = 0;
   };
 
-  // Whether the next argument is this word, with so many more behind it. It is consumed then.
+  // Whether the next argument is this word, with this many more behind it. It is consumed then.
   bool take(std::string_view word, size_t more = 0) {
     const bool found = at_ + more < call_.argv.size() && call_.is(at_, word);
     at_ += found;
@@ -176,7 +176,7 @@ class GeoSearch {
 
   void find() {
     constexpr uint64_t kPlacesAtFirst = 256;
-    constexpr size_t kEdgesPerRow = 64;  // Testing so many edges of a polygon costs about as much as reading a row.
+    constexpr size_t kEdgesPerRow = 64;  // Testing this many edges of a polygon costs about as much as reading a row.
     const auto wants_more = [&] { return !any_ || std::ssize(found_) < limit_; };
     for (const auto& [first, end] : area_.score_ranges()) {
       if (!wants_more()) return;

@@ -46,7 +46,7 @@ double meters_north(GeoPoint a, GeoPoint b) {
   return kEarthRadius * std::fabs(b.latitude * kRadiansPerDegree - a.latitude * kRadiansPerDegree);
 }
 
-// An area along one axis.
+// The extent of a search area along one axis.
 struct Extent {
   Axis axis;
   double center, reach;
@@ -120,7 +120,7 @@ GeoPoint GeoPoint::of_score(double score) {
   return {kLongitude.middle(from_even_bits(bits >> 1)), kLatitude.middle(from_even_bits(bits))};
 }
 
-// The standard one reaches the poles. A score has bits for ten of its eleven letters.
+// A standard geohash covers latitudes up to the poles, unlike a score. A score has bits for ten of its eleven letters.
 std::string GeoPoint::geohash() const {
   constexpr std::string_view kLetters = "0123456789bcdefghjkmnpqrstuvwxyz";
   const uint64_t bits = interleave(kLongitude.cell(longitude, kBits), Axis{90}.cell(latitude, kBits));

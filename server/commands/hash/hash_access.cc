@@ -110,7 +110,8 @@ void merge_few(Fields& fields, Argv pairs) {
   }
 }
 
-// Sorts, because looking each one up in a list would take too long; by hash of the name first, as the rows lie.
+// Merges by sorting, because a linear search for each field would be too slow. The order is that of the rows: by the
+// hash of the name.
 void merge_many(Fields& fields, Argv pairs) {
   for (size_t i = 0; i < pairs.size(); i += 2) fields.push_back({pairs[i], pairs[i + 1], i + 1});
   for (Field& field : fields) field.order |= uint64_t{hash32(field.name)} << 32;

@@ -35,7 +35,7 @@ bool parse_field_time(Call& call, size_t at, const TimeForm& form, uint64_t& ms)
   return ms <= kFieldExpiryMax || call.reject("ERR invalid expire time in '" + ascii_lower(call.argv[0]) + "' command");
 }
 
-// "FIELDS count name...". Begins the reply, which has an item for each. Empty: an error was answered.
+// Parses "FIELDS count name...", and starts the reply array. Returns the names, or none after answering an error.
 Argv begin_fields(Call& call, size_t at, std::string_view count_error) {
   int64_t count = 0;
   const bool valid = ((call.is(at, "FIELDS") && at + 1 < call.argv.size()) ||
@@ -66,7 +66,7 @@ void expire_fields(Call& call, const TimeForm& form) {
   hash.announce();
 }
 
-// Answers `with_expiry(hash, name, ms)` for each field that has one.
+// Replies with `with_expiry(hash, name, ms)` for each field that has an expiry.
 template <class Fn>
 void for_expiring_fields(Call& call, Fn with_expiry) {
   HashView hash(call, call.argv[1]);

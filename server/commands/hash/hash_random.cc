@@ -1,4 +1,4 @@
-// HRANDFIELD: fields of a hash by chance, each as likely as any other.
+// HRANDFIELD, which picks fields of a hash uniformly at random.
 #include <bit>
 #include <limits>
 #include <string>
@@ -15,7 +15,7 @@
 namespace cairn::server {
 namespace {
 
-constexpr uint64_t kPicksMax = 1u << 20;  // with repetitions
+constexpr uint64_t kPicksMax = 1u << 20;  // The limit on the count when fields may repeat.
 constexpr std::string_view kOutOfRange = "ERR value is out of range";
 
 // Fields are drawn one by one if that is less work than looking at all of them.
@@ -24,14 +24,14 @@ constexpr uint64_t kFieldsPerDraw = 32;
 
 // ---- drawing one field of an exploded hash ----
 
-// The rows are sorted by hash32 of the name. Its space is cut into stretches with 8 to 16 fields on average; one is
-// drawn, and a place below kPlaces. The field at that place is taken; where there is none, both are drawn again. So
-// every field has the same chance, but for those behind the last place of a stretch, of which there are practically
-// none.
+// This is rejection sampling. The rows are sorted by hash32 of the name, and the hash space is divided into intervals
+// (stretches) of 8 to 16 fields on average. A draw picks an interval and an index below kPlaces, and is repeated if no
+// field has that index. So all fields are equally likely, unless an interval has more than kPlaces, which practically
+// never happens.
 constexpr uint64_t kFieldsPerStretch = 8;
 constexpr uint64_t kPlaces = 48;
 constexpr int kDrawsMax = 500;  // names may be chosen so that nearly all stretches are empty
-constexpr int kMissesMax = 4;   // draws whose rows are asked for together
+constexpr int kMissesMax = 4;   // The missing rows of this many draws are fetched together.
 
 class Drawer {
  public:
@@ -41,7 +41,7 @@ class Drawer {
     if (stretches == 1) places_ = std::max<uint64_t>(key.meta().count, 1);
   }
 
-  // Goes on with the name of a field.
+  // Sets `name` to the name of a random field.
   Answered draw(std::string& name) {
     int misses = 0;
     for (int i = 0; i < kDrawsMax && misses < kMissesMax; ++i) {
@@ -52,7 +52,7 @@ class Drawer {
       if (state == State::kFound) return misses == 0 ? Answered() : EvalStatus::kNeedsRows;
     }
     if (misses > 0) return EvalStatus::kNeedsRows;
-    // The next one behind a random position, or the first one of all.
+    // Fall back to the first field after a random position, wrapping around at the end.
     constexpr uint64_t kEnd = uint64_t{1} << 32;
     State state = look(ctx_.rows.random() >> 32, kEnd, 0, name);
     if (state == State::kNone) state = look(0, kEnd, 0, name);
@@ -63,7 +63,7 @@ class Drawer {
  private:
   enum class State : uint8_t { kFound, kNone, kMissing };
 
-  // The name at this place among the fields whose hash is in [first, end).
+  // Finds the name with the index `place` among the fields whose hash is in [first, end).
   State look(uint64_t first, uint64_t end, uint64_t place, std::string& name) {
     storage::RowPage page;
     page.prefix = prefix_;
@@ -94,7 +94,7 @@ class Drawer {
 
   EvalContext& ctx_;
   const std::string prefix_;
-  uint64_t width_;  // of a stretch
+  uint64_t width_;  // The width of one interval of the hash space.
   uint64_t places_ = kPlaces;
 };
 
@@ -102,7 +102,7 @@ class Drawer {
 
 using Names = std::vector<std::string>;
 
-// Goes on with so many names; `repeats`: one may come several times.
+// Fills `names` with `wanted` random field names. With `repeats`, a name may occur several times.
 Answered draw_names(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats, Names& names) {
   Drawer drawer(ctx, key);
   std::unordered_set<std::string> known;
@@ -122,7 +122,7 @@ Answered draw_names(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repe
   return std::nullopt;
 }
 
-// By their place among all fields, in the order of the reply.
+// Returns the indexes of randomly chosen fields, in the order of the reply.
 std::vector<uint64_t> pick_places(RowView& rows, uint64_t fields, uint64_t wanted, bool repeats) {
   std::vector<uint64_t> places(repeats ? wanted : fields);
   if (repeats) {
@@ -137,7 +137,7 @@ std::vector<uint64_t> pick_places(RowView& rows, uint64_t fields, uint64_t wante
   return places;
 }
 
-// Goes on with the names of all fields that stand at `places`.
+// Fills `names` with the names of the fields at the indexes `places`.
 Answered names_at(EvalContext& ctx, KeyAccess& key, const std::vector<uint64_t>& places, Names& names) {
   std::vector<std::pair<uint64_t, uint64_t>> order;  // place, position in the reply
   for (uint64_t i = 0; i < places.size(); ++i) order.emplace_back(places[i], i);
@@ -225,7 +225,7 @@ EvalStatus random_inline(EvalContext& ctx, const KeyAccess& key, const std::vect
   return write_fields(ctx, key, picked, values);
 }
 
-// False: an error was written.
+// Returns false after answering an error.
 bool parse(EvalContext& ctx, Argv argv, int64_t& count, bool& values) {
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   if (argv.size() == 2) return true;

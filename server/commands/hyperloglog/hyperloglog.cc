@@ -13,7 +13,7 @@ namespace cairn::server {
 namespace {
 constexpr uint32_t kSketchChunkBytes = 1024;
 constexpr size_t kSketchChunks = (hll::kDenseBytes + kSketchChunkBytes - 1) / kSketchChunkBytes;
-constexpr size_t kLookedAtMax = 4;  // of more elements one probably is new
+constexpr size_t kLookedAtMax = 4;  // With more elements, one is probably new, so has_seen() does not check them.
 constexpr std::string_view kCorruptSketch = "INVALIDOBJ Corrupted HLL object detected";
 
 std::string& sketch_scratch() {
@@ -21,7 +21,7 @@ std::string& sketch_scratch() {
   return memory;
 }
 
-// As of a KeyAccess, one is alive at a time on a thread.
+// The HyperLogLog of one key. It uses thread-local buffers, so only one may exist per thread at a time.
 class StoredSketch {
  public:
   StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) {
@@ -37,7 +37,8 @@ class StoredSketch {
   bool exists() const { return key_.found(); }
   std::optional<hll::Histogram> stored_histogram() const { return hll::Histogram::decode(layout_.histogram); }
 
-  // True: the elements change nothing, as in a large sketch they mostly do. It copies no chunk.
+  // Returns true if adding the elements would change no register, which is usual for a large sketch. It copies no
+  // chunk.
   bool has_seen(Argv elements) {
     if (!call_.ok() || !in_chunks() || elements.size() > kLookedAtMax) return false;
     const auto chunk_at = [&](size_t byte) {
@@ -100,7 +101,7 @@ class StoredSketch {
     notify(call_.ctx, kStringEvent, "pfadd", key_.user_key());
   }
 
-  std::string& bytes = sketch_scratch();  // of a sketch in chunks only what was read
+  std::string& bytes = sketch_scratch();  // For a sketch in chunks, only the chunks that were read are valid here.
 
  private:
   void write() {
@@ -123,7 +124,7 @@ class StoredSketch {
     const StringLayout layout{
         .version = version, .length = bytes.size(), .chunk_bytes = kSketchChunkBytes, .histogram = histogram};
     layout.append_meta_row(row, expire_ms);
-    key_.put_meta(row);  // behind the chunks: it says that they belong to a string
+    key_.put_meta(row);  // Written after the chunks, because the meta row marks them as part of a string.
   }
   bool keeps_histogram() const { return call_.ctx.rows.level >= kSparseStringsLevel; }
   bool in_chunks() const {
@@ -148,7 +149,7 @@ class StoredSketch {
   uint64_t row_version_ = 0;
   StringLayout layout_;
   std::optional<hll::Histogram> histogram_;  // If it has a value, it is that of all registers, read or not.
-  boost::container::static_vector<std::string_view, kSketchChunks> chunks_;  // as they were read
+  boost::container::static_vector<std::string_view, kSketchChunks> chunks_;  // The chunks before any change.
 };
 
 struct SketchUnion {
@@ -156,14 +157,14 @@ struct SketchUnion {
   bool any_dense = false;
 };
 
-// Of all keys of the call. False: the command ends.
+// Merges the sketches of all keys of the command. Returns false if the command must stop.
 bool unite_sketches(Call& call, SketchUnion& united) {
   const Asking asking(call.ctx);
   for (const std::string_view key : call.argv.subspan(1)) {
     StoredSketch sketch(call, key);
     if (!call.spend(hll::kRegisters / 64) || !sketch.open() || !sketch.read(0, hll::kDenseBytes)) {
       if (call.ok()) return false;
-      continue;  // asks for the other keys too
+      continue;  // Continue, so that the rows of the other keys are fetched too.
     }
     united.any_dense |= hll::is_dense(sketch.bytes);
     if (!hll::merge_into(united.registers, sketch.bytes)) return call.reject(kCorruptSketch);

@@ -52,7 +52,7 @@ struct Run {
   }
 };
 
-// A changed run becomes up to three, between two neighbours.
+// Merges adjacent runs of equal value after an update, which may have split one run into three.
 void join_runs(std::string& sketch, size_t offset) {
   for (int looks = 0; looks < 5 && offset + 1 < sketch.size(); ++looks) {
     const Run run = Run::at(sketch, offset), next = Run::at(sketch, offset + 1);
@@ -190,7 +190,8 @@ std::optional<bool> observe(std::string& sketch, Observation seen) {
   return true;
 }
 
-// Neighbours often have the same value. With one table, each count would wait for the one before.
+// Counts into several tables. Adjacent registers are often equal, so with one table each increment would stall on the
+// previous one.
 Histogram Histogram::of(const Registers& registers) {
   constexpr size_t kTables = 4;
   std::array<Histogram, kTables> tables;

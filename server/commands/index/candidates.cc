@@ -14,9 +14,10 @@ using search::Lookup;
 
 constexpr uint64_t kKeysOfStep = 256, kBytesOfScanStep = 256U << 10;
 constexpr uint64_t kMetaBytesOfScan = 64;  // type, expiry and numbers
-constexpr uint64_t kProbedRows = 32;       // of each term and interval, to find a selective one
+// This many postings of each term and interval are read first, to find a selective one.
+constexpr uint64_t kProbedRows = 32;
 constexpr uint64_t kPostingsOfStep = 2048;
-constexpr size_t kLeavesMax = 512;  // a lookup with more reads all documents
+constexpr size_t kLeavesMax = 512;  // A lookup with more terms and intervals than this scans all documents.
 
 size_t count_leaves(const Lookup& lookup) {
   size_t count = lookup.parts.empty() ? 1 : 0;
@@ -31,7 +32,7 @@ class PostingSearch {
   PostingSearch(const Segment& segment, uint32_t index, std::string_view from, std::string_view to, uint64_t rows)
       : segment_(segment), index_(index), from_(from), to_(to), rows_max_(rows) {}
 
-  // False: rows are missing.
+  // Returns false if rows must be fetched first.
   bool run(RowView& rows, const Lookup& lookup, std::optional<Candidates>& found) {
     ask_for_list(segment_.rows(Part::kStale));
     ask_for(lookup);
@@ -74,7 +75,7 @@ class PostingSearch {
     return list;
   }
 
-  // These postings are in the order of their terms, so only all of them are of use.
+  // The postings of an interval are sorted by term and not by key, so a partial list cannot be used.
   std::optional<Candidates> next_interval() {
     const storage::RowPage& page = pages_[taken_];
     const auto& [rows, end] = rows_[taken_++];
@@ -91,7 +92,7 @@ class PostingSearch {
     return all;
   }
 
-  // None: it narrows nothing down.
+  // Returns nothing if the lookup does not restrict the candidates.
   std::optional<Candidates> combine(const Lookup& lookup) {
     if (lookup.kind == Lookup::Kind::kTerm) return next_list();
     if (lookup.kind == Lookup::Kind::kInterval) return next_interval();
@@ -135,7 +136,7 @@ class PostingSearch {
   const std::string_view from_, to_;
   const uint64_t rows_max_;
   std::vector<storage::RowPage> pages_;
-  std::vector<RowView::PageKeys> rows_;  // of each page
+  std::vector<RowView::PageKeys> rows_;  // The row keys of each requested page.
   size_t taken_ = 0;
   uint64_t work_ = 0;
 };
@@ -164,7 +165,8 @@ std::optional<Candidates> scan_keys(EvalContext& ctx, ValueType type, std::strin
   return found;
 }
 
-// False: rows are missing. A small try comes first, because one selective part makes the others needless.
+// Returns false if rows must be fetched first. It starts with a few postings of each term, because one selective term
+// makes reading the others unnecessary.
 bool search_postings(RowView& rows, const Segment& segment, const Wanted& wanted, std::string_view from,
                      std::string_view to, std::optional<Candidates>& found) {
   const size_t leaves = count_leaves(*wanted.lookup);

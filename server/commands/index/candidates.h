@@ -8,7 +8,7 @@
 namespace cairn::server::indexing {
 
 // The keys that may match a query, as positions: row key prefixes without the keyspace (index_rows.h). Positions stay
-// the same when ranges split or merge, and whether an index is built or not. So a walk that goes on at `next` meets
+// the same when ranges split or merge, and whether an index is built or not. So a walk that continues at `next` meets
 // each key once.
 struct Candidates {
   std::vector<std::string> positions;  // The sorted positions of all keys below `next` that may match.

@@ -9,7 +9,7 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr size_t kTermsOfPublication = 4096;  // behind them it begins no further index
+constexpr size_t kTermsOfPublication = 4096;  // After writing this many terms, one transaction starts no further index.
 constexpr uint64_t kOwnersAtOnce = 16;
 constexpr char kOutboxFormat = 'I';
 

@@ -19,7 +19,7 @@ class GlobalIndexWriter {
   void add_new_terms(const std::string& key_prefix);
   void publish(const std::string& key_prefix);  // Publishes the key's terms in all global indexes.
 
-  bool complete() const { return complete_; }  // False: rows are missing.
+  bool complete() const { return complete_; }  // Returns false if rows must be fetched first.
   const std::optional<Duplicate>& duplicate() const { return duplicate_; }
 
  private:

@@ -51,7 +51,8 @@ std::optional<uint32_t> index_of_row(std::string_view row_key) {
 
 std::string name_of_key(std::string_view key_prefix) {
   std::string name;
-  (void)sharding::user_key_of_meta_row(key_prefix, name);  // it has the name before it misses the kind
+  // The call fails because the prefix has no row kind, but it has set `name` by then.
+  (void)sharding::user_key_of_meta_row(key_prefix, name);
   return name;
 }
 
@@ -77,7 +78,7 @@ Segment::Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, ui
     : first_slot_(std::max(range.first_slot, slot / kSegmentSlots * kSegmentSlots)),
       end_slot_(std::min(range.last_slot + 1, (slot / kSegmentSlots + 1) * kSegmentSlots)),
       key_prefix_(sharding::slot_bound(keyspace, first_slot_)) {
-  put_big_u32(key_prefix_, 0);  // which is not the hash of the empty name
+  put_big_u32(key_prefix_, 0);  // 0 is not the hash of the empty name, so no user key has this prefix.
   key_prefix_ += kEndOfTerm;
 }
 
@@ -104,7 +105,7 @@ std::string_view position_in_posting(std::string_view rest) {
 }
 
 std::string Head::encode() const {
-  std::string row(1, kIndexKind);  // no type of a meta row
+  std::string row(1, kIndexKind);  // No meta row begins with this byte.
   put_varint(row, built);
   put_varint(row, version);
   return row += cursor;

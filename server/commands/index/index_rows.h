@@ -81,7 +81,7 @@ std::string_view position_in_posting(std::string_view rest);
 struct Head {
   uint32_t built = 0;    // The indexes up to this id have all their rows.
   uint64_t version = 0;  // The version of the catalog for which the present pass runs.
-  std::string cursor;    // Where the pass goes on: a position, with the rest of a row key. Empty: the pass has ended.
+  std::string cursor;    // Where the pass continues: a position, with the rest of a row key. Empty: the pass has ended.
 
   std::string encode() const;
   static Head decode(std::string_view row);  // Pass an empty string if the row is absent.

@@ -12,7 +12,8 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr size_t kKeysOfShareAtOnce = 1024;  // a share cannot leave the loop
+// The writes of a transaction across ranges cannot move to a background thread, so their index work is limited.
+constexpr size_t kKeysOfShareAtOnce = 1024;
 }  // namespace
 
 void IndexUpdater::note(std::string_view row_key, bool is_prefix) {
@@ -21,7 +22,7 @@ void IndexUpdater::note(std::string_view row_key, bool is_prefix) {
   const auto kind = static_cast<sharding::RowKind>(rest.front());
   const bool published = kind == sharding::RowKind::kIndex && rest.substr(1).starts_with(char(Part::kPublished));
   if ((kind == sharding::RowKind::kIndex && !published) || sharding::is_token_row(row_key)) return;
-  // A sample changes no label. Rows that are copied in bulk are not told one by one.
+  // Adding a sample changes no label. Rows that are copied in bulk are not reported individually.
   constexpr size_t kSettingsRest = 1 + sizeof(uint64_t) + 1;
   const bool settings = kind == sharding::RowKind::kCollection && rest.size() == kSettingsRest && rest.back() == 'l';
   const bool labels = (is_prefix || settings || rows_.bulk != nullptr) && rows_.catalog->of_labels() != nullptr;
@@ -60,7 +61,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
   const RowView::Effects start = rows_.written();
   bool complete = true;
   for (size_t i = 0; i < keys.size() && !rows_.work.exceeded(); ++i) {
-    if (get_big_u32(keys[i].prefix.data()) != ctx.keyspace.value) continue;  // of another database
+    if (get_big_u32(keys[i].prefix.data()) != ctx.keyspace.value) continue;  // The key belongs to another database.
     if (!keys[i].written && !is_share) continue;
     if (is_share && i >= kKeysOfShareAtOnce) {
       defer(keys[i].prefix);
@@ -110,7 +111,7 @@ IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowV
   return entries.complete() ? Step::kDone : Step::kNeedsRows;
 }
 
-// Until it is refreshed, every query of its segment reads the key.
+// Marks the key's postings as stale. Until they are refreshed, every query of its segment reads the key.
 void IndexUpdater::defer(std::string_view key_prefix) {
   const std::string_view position = position_of(key_prefix);
   const Segment segment({get_big_u32(key_prefix.data())}, *rows_.range, slot_at(position));

@@ -24,7 +24,7 @@ class KeyIndexEntries {
   struct Entry {
     const search::Definition* index = nullptr;
     Terms terms;
-    bool wants_digest = false;  // The terms are so dear to make that their record should have a digest.
+    bool wants_digest = false;  // The terms are so costly to compute that their record should have a digest.
   };
   struct Unpublished {
     size_t terms = 0;      // The number of terms to add or to remove.
@@ -58,7 +58,7 @@ class KeyIndexEntries {
   bool missing_ = false;
 };
 
-// Once an evaluation has written so many bytes or rows, it leaves further index postings to the next evaluation.
+// Once an evaluation has written this many bytes or rows, it leaves further index postings to the next evaluation.
 inline constexpr RowView::Effects kPostingsAtOnce{8U << 20, 50'000};
 
 }  // namespace cairn::server::indexing

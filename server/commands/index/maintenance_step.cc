@@ -13,7 +13,7 @@ constexpr uint64_t kRowsOfPassStep = 128, kKeysOfDrainStep = 256;
 constexpr size_t kTermsOfStep = 2048, kRowsWrittenInStep = 1024, kKeysOfShortStep = 12;
 constexpr uint64_t kMetaBytesOfPass = 64;
 
-// A pass wants the records and the meta row of a key, and no row of a segment.
+// Returns where the scan of an index build continues. It needs only the index records and the meta row of each key.
 std::string next_row_of_pass(std::string_view row_key) {
   const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
   constexpr char kIndex = static_cast<char>(sharding::RowKind::kIndex);
@@ -43,7 +43,7 @@ class IndexMaintainer {
     return maintainer.complete_ ? answer(ctx, maintainer.step_.encode()) : EvalStatus::kNeedsRows;
   }
 
-  // These return whether the segment is done.
+  // pass() and drain() return whether the segment is finished.
   bool pass(const Segment& segment) {
     const RowResult row = rows_.get(segment.rows(Part::kHead));
     if (row.state == RowState::kNeedsRows) return complete_ = false;
@@ -56,7 +56,7 @@ class IndexMaintainer {
     std::string next = list_for_pass(segment, head, keys);
     for (const std::string& key : keys) {
       const bool published = refresh(key, segment, head.built);
-      if (!published && step_.keys.size() == 1) next = position_of(key);  // it comes again
+      if (!published && step_.keys.size() == 1) next = position_of(key);  // The next step visits this key again.
       if (!has_written_enough() || &key == &keys.back()) continue;
       if (step_.keys.empty()) next = behind(position_of(key));
       break;
@@ -90,7 +90,7 @@ class IndexMaintainer {
     return terms_ >= kTermsOfStep || rows_.written().since(start_).count >= kRowsWrittenInStep;
   }
 
-  // It removes the rows of dropped indexes. The result is the cursor behind the keys.
+  // Lists the next keys to index, and removes the rows of dropped indexes. Returns the cursor after those keys.
   std::string list_for_pass(const Segment& segment, const Head& head, std::vector<std::string>& keys) {
     const storage::RowPage page{.prefix = row_at(ctx_.keyspace, ""),
                                 .start_after = row_at(ctx_.keyspace, head.cursor),
@@ -137,7 +137,7 @@ class IndexMaintainer {
     });
   }
 
-  // It leaps from one index of the segment to the next.
+  // Deletes the postings of dropped indexes. It seeks from one index of the segment to the next.
   void drop_postings(const Segment& segment) {
     storage::RowPage page{.prefix = segment.rows(Part::kPosting), .start_after = {}, .rows_max = 1};
     for (std::optional<uint32_t> index = 0; index && complete_;) {
@@ -153,7 +153,7 @@ class IndexMaintainer {
     }
   }
 
-  // False: there are more.
+  // Lists the key positions under `prefix`. Returns false if more remain.
   bool list(const std::string& prefix, std::string_view from, std::vector<std::string>& positions) {
     if (rows_seen_ >= kKeysOfDrainStep) return false;
     const storage::RowPage page{.prefix = prefix,
@@ -177,7 +177,8 @@ class IndexMaintainer {
     return free;
   }
 
-  // False: an index above `built` needs its terms first.
+  // Updates the key's postings. Returns false if its terms must first be published to an index with an id above
+  // `built`.
   bool refresh(const std::string& key_prefix, const Segment& segment, uint32_t built = UINT32_MAX) {
     if (!hold(key_prefix)) return true;
     StoredDocument document(rows_, key_prefix);
@@ -185,7 +186,7 @@ class IndexMaintainer {
     const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
     const bool waits = unpublished.newest > built && !CAIRN_PLANTED("built-before-published");
     if (waits) ask_to_publish(document, unpublished);
-    // The keys behind one that waits come again too.
+    // If a key must wait, the next step also revisits all keys after it.
     if (built == UINT32_MAX || step_.keys.empty()) {
       if (!entries.refresh(segment, start_, built))
         rows_.put(segment.rows(Part::kStale).append(position_of(key_prefix)), {});
@@ -216,7 +217,7 @@ class IndexMaintainer {
   const RowView::Effects start_;
   MaintenanceStep step_;
   size_t rows_seen_ = 0, terms_ = 0;
-  size_t keys_left_ = SIZE_MAX;  // A pass may still index so many keys in this step.
+  size_t keys_left_ = SIZE_MAX;  // A pass may still index this many keys in this step.
   bool complete_ = true;
 };
 }  // namespace

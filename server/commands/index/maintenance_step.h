@@ -1,4 +1,4 @@
-// What a leader does for its indexes beside the writes of clients, a step at a time.
+// The background work on indexes that a leader does in small steps between the writes of clients.
 #pragma once
 
 #include <optional>

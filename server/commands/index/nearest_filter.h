@@ -1,4 +1,4 @@
-// Spares one page of a KNN query the documents that are too far away, and packs the vectors of those that it reads.
+// Lets one page of a KNN query skip documents that are too far away, and caches the vectors of those that it reads.
 #pragma once
 
 #include <limits>
@@ -22,9 +22,9 @@ class NearestFilter {
   std::optional<Candidates> find_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
   bool rules_out(std::string_view position) const;
   bool wants(std::string_view position) const;  // Whether the document should be given to pack().
-  // False: rows are missing. Requires: wants(), and this evaluation has not written the document.
+  // Returns false if rows must be fetched first. Requires: wants(), and this evaluation has not written the document.
   bool pack(StoredDocument& document);
-  // These two carry over from one query to the next that the index has taken a document.
+  // remember() notes that a document is known to be indexed, and recall() passes that on to a later query.
   void recall(std::string_view position, StoredDocument& document) const;
   void remember(std::string_view position, const StoredDocument& document);
   bool has_guessed_wrongly() const { return page_.farthest() > guess_; }

@@ -13,12 +13,12 @@ constexpr size_t kPackedBlockBytes = 128U << 10, kPackedBlockRowsMax = 512;
 constexpr size_t kUnreadKeysKept = 4096;
 constexpr uint64_t kUnreadKeyOverhead = 96;  // A node of the map, and what the allocator adds to the key.
 constexpr uint64_t kPackedKeyOverhead = 8, kPackedBlockOverhead = 192;
-// A scan ends after so many units of a WorkBudget, or with so many candidates.
+// A scan ends after this many units of a WorkBudget, or with this many candidates.
 constexpr uint64_t kScanWorkMax = 6144, kScanCandidatesMax = 1024;
 constexpr uint64_t kCodesOfWorkUnit = 640, kCodesOfRowOverhead = 64;
 constexpr double kNoDistance = std::numeric_limits<double>::infinity();
 
-// Keeps the lowest distances that it is told, up to a number of them.
+// Keeps the k smallest of the distances that are added.
 class LowestDistances {
  public:
   explicit LowestDistances(size_t count) : count_(count) {}
@@ -36,7 +36,7 @@ class LowestDistances {
 };
 }  // namespace
 
-// They take a quarter of the budget at most. They also stop well before VectorCache would have to drop them.
+// Packed vectors take at most a quarter of the budget, and stop growing well before VectorCache would drop them.
 uint64_t room_for_packed_vectors(const MemoryBudget& budget) {
   const auto rest_of = [](uint64_t all, uint64_t taken) { return all - std::min(all, taken); };
   return std::min(rest_of(budget.total() / 4, budget.used(MemoryConsumer::kKeyCaches)),

@@ -51,7 +51,7 @@ class PackedVectors {
     double farthest;
   };
   // Returns the next documents that may lie within the distance `farthest`. If `nearest` is not 0, the result may have
-  // a lower `farthest`, within which so many of its documents seem to lie. Requires: from < to <= listed_to().
+  // a lower `farthest`, within which this many of its documents seem to lie. Requires: from < to <= listed_to().
   Scan scan(std::string_view from, std::string_view to, const search::DistanceBounds& query, double farthest,
             size_t nearest) const;
 

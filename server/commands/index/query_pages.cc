@@ -17,16 +17,17 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr uint64_t kQueryPageWork = 8192;  // units of a WorkBudget; then the page ends
+constexpr uint64_t kQueryPageWork = 8192;  // A page ends after this many units of a WorkBudget.
 constexpr uint64_t kWorkOfLastDocument = 4096, kWorkOfPackedLookup = 4;
 constexpr size_t kQueryPageBytes = 1U << 20;
 constexpr size_t kQuestionsKept = 8;
 constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range could not read the query";
 
-// Each thread keeps the last few, because a query brings its words with every page. Null: the bytes are malformed.
+// Parses a search request, or returns null if it is malformed. Each thread caches the last few, because the request is
+// sent again with every page.
 std::shared_ptr<const search::SearchRequest> question_of(std::string_view encoded) {
   thread_local std::vector<std::pair<std::string, std::shared_ptr<const search::SearchRequest>>>
-      kept;  // the latest last
+      kept;  // The most recent one is last.
   const auto known = std::ranges::find(kept, encoded, [](const auto& one) { return std::string_view(one.first); });
   if (known != kept.end()) {
     std::rotate(known, known + 1, kept.end());
@@ -42,14 +43,14 @@ std::shared_ptr<const search::SearchRequest> question_of(std::string_view encode
   return kept.emplace_back(encoded, std::move(*question)).second;
 }
 
-// It goes on behind a document that is not in memory, so that one fetch brings them all.
+// Builds one page of a query. It continues past documents that are not in memory, so that one fetch loads them all.
 class PageWalk {
  public:
   PageWalk(EvalContext& ctx, const search::SearchRequest& question, std::string_view hint, bool deletes,
            search::PageContent content = search::PageContent::kRows)
       : ctx_(ctx), question_(question), maker_(question.page_maker(hint, content)), deletes_(deletes) {}
 
-  // False: the page is void, because it has guessed wrongly (NearestFilter).
+  // Returns false if NearestFilter has guessed the distance bound wrongly. The page must then be built again.
   bool walk(std::string_view from, std::string_view to, bool may_guess) {
     if (auto filter = NearestFilter::of(ctx_, question_, *maker_, may_guess)) nearest_.emplace(*filter);
     walk_candidates(from, to);
@@ -111,13 +112,14 @@ class PageWalk {
     }
   }
 
-  // The background has no packed vectors, so a page that uses them ends before it would have to go there.
+  // Background threads cannot use packed vectors, so a page that uses them ends before it would leave the event loop.
   bool full() const {
     return work_ >= kQueryPageWork || maker_->bytes() >= kQueryPageBytes ||
            (nearest_ && page_.documents > 0 && !WorkBudget(ctx_.rows.work).expect(kWorkOfLastDocument));
   }
 
-  // One row in memory is read at one moment. For more, for the disk, or to delete what is due, the page holds the key.
+  // Reading one row from memory is atomic. The page must hold the key against writes to read several rows, to read from
+  // disk, or to delete expired data.
   bool hold(const StoredDocument& document) {
     work_ += 3 * WorkBudget::kRow;
     ++page_.documents;
@@ -141,7 +143,7 @@ class PageWalk {
     if (nearest_->rules_out(position)) return Reading::kDone;
     StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, position));
     if (!hold(document)) return Reading::kDone;
-    // A deletion of what is due may be taken back, so nothing is packed behind one.
+    // The deletion of expired data may be rolled back, so no vector is cached after one.
     if (nearest_->wants(position) && ctx_.rows.written().count == rows_written_before_) {
       if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
       if (nearest_->rules_out(position)) return Reading::kDone;

@@ -1,4 +1,4 @@
-// What the node of a connection asks the ranges for one query. A page is short, and goes on where the last one ended.
+// What the node of a connection asks the ranges for one query. A page is short, and continues where the last one ended.
 #pragma once
 
 #include <optional>
@@ -14,7 +14,7 @@ std::string encode_question(const search::Definition& index, Argv argv);
 
 struct QueryPage {
   std::string next;   // The position at which the next page begins.
-  uint64_t keys = 0;  // So many of the keys that the request has named are done.
+  uint64_t keys = 0;  // This many of the keys that the request has named are done.
   uint64_t range = 0, documents = 0;
   bool by_scan = false;
   std::string result = {};  // What a search::SearchPageBuilder has made of the page's documents.

@@ -11,7 +11,7 @@
 namespace cairn::server::indexing {
 namespace {
 constexpr uint64_t kCountedAtOnce = 4096, kOutboxRowsLookedAt = 256, kStaleKeysAtOnce = 256;
-constexpr uint64_t kStatusPageWork = 8192;  // The page ends after so many units of a WorkBudget.
+constexpr uint64_t kStatusPageWork = 8192;  // The page ends after this many units of a WorkBudget.
 constexpr std::string_view kCountingWord = "counts";
 
 // Documents are counted by their postings. Where those are not built or out of date, the documents are read.
@@ -75,7 +75,7 @@ class StatusWalk {
     work_ += keys->work;
   }
 
-  // The lists are of one moment, so a key that is refreshed meanwhile counts once.
+  // The lists come from one snapshot, so a key that is refreshed meanwhile is counted once.
   void count_postings(const Segment& segment, std::string& reached) {
     const auto page_of = [&](const std::string& prefix, uint64_t rows_max) {
       return storage::RowPage{

@@ -1,4 +1,4 @@
-// How far an index is in a range, and what it holds there.
+// The build progress and the counts of an index in one range.
 #pragma once
 
 #include <optional>

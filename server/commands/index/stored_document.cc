@@ -15,7 +15,7 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr size_t kBytesOfWorkUnit = 16;  // of a text that is cut into words
+constexpr size_t kBytesOfWorkUnit = 16;  // Splitting this many bytes of text into words costs one unit of work.
 
 class NoFields final : public search::Document {
  public:

@@ -8,7 +8,8 @@
 
 namespace cairn::server::indexing {
 namespace {
-constexpr Duration kUnusedVectorsKept = 600 * kSecond;  // This holds while there is no room for others.
+// Unused vectors are dropped after this time, if others need the memory.
+constexpr Duration kUnusedVectorsKept = 600 * kSecond;
 }  // namespace
 
 struct VectorCache::Field {

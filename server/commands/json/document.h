@@ -60,7 +60,7 @@ class StoredSource final : public Source {
   // `meta` is the meta row of a document, and `key_prefix` what all its rows begin with.
   StoredSource(RowView& rows, std::string_view key_prefix, const MetaRow& meta);
 
-  const Value& root() const { return root_; }  // It is null if the meta row is damaged, and error() says so.
+  const Value& root() const { return root_; }  // It is null if the meta row is corrupt, and error() says so.
 
  private:
   PieceState read_piece(uint64_t id, std::string_view& bytes) override;

@@ -24,7 +24,7 @@ class Editor {
   // The edits within one value that are still to be made, sorted by place.
   struct Pending {
     std::span<const Edit> edits;
-    size_t level = 0;  // This number of each place names an item of the value.
+    size_t level = 0;  // The nesting depth: the index into each Place that selects an item of this value.
     uint64_t removed_until = 0;
 
     uint64_t next_index() const { return edits.empty() ? UINT64_MAX : edits[0].place[level]; }
@@ -41,7 +41,7 @@ class Editor {
     }
   };
 
-  // The pieces that the edits free are counted only as they come, so this limit has room for a whole document more.
+  // Freed pieces are subtracted only when their edit is reached, so this limit allows for one extra document.
   void check_growth(size_t unplaced_bytes) {
     if (head_.piece_bytes + unplaced_bytes > 2 * kDocumentBytesMax) source_.fail(kTooLarge);
   }
@@ -225,7 +225,7 @@ class Editor {
     head_.piece_bytes -= bytes;
   }
 
-  // Frees the pieces of a value that goes. Those of a string need not be read.
+  // Frees the pieces of a removed value. The pieces of a string need not be read for that.
   void release(const Value& value) {
     if (value.is_container()) {
       for (Items items(source_, value); items.next();) release(items.value);

@@ -120,7 +120,7 @@ Result<void> run_mget(Call& call) {
   const Argv keys = call.argv.subspan(1, call.argv.size() - 2);
   call.reply.array(keys.size());
   for (const std::string_view key : keys) {
-    // The loop goes on when rows are missing, so that those of all keys are fetched together.
+    // The loop continues when rows are missing, so that those of all keys are fetched together.
     Document document(call, key);
     std::string text;
     Printer printer(document, text);

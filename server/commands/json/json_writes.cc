@@ -23,7 +23,7 @@ Result<Assignment> parse_assignment(Call& call, size_t key_at) {
   return Assignment{std::move(path), std::move(value)};
 }
 
-// Appends a patch as it is where nothing was to merge with: without the members that are null.
+// Appends a merge patch that has no target to merge with, leaving out its null members.
 void put_without_nulls(Source& source, const Value& patch, std::string& out) {
   if (patch.kind != Kind::kObject) {
     if (source.spend_on_bytes(patch.encoded.size())) put_raw(out, patch.encoded);
@@ -55,7 +55,7 @@ uint64_t put_new_members(Source& source, const Value& patch, const std::map<std:
   return count;
 }
 
-// Appends a value that is not split, as a patch leaves it.
+// Appends the result of applying `patch` to `target`, as a value that is not split into pieces.
 void put_merged(Source& source, const Value& target, const Value& patch, std::string& out) {
   if (target.kind != Kind::kObject || patch.kind != Kind::kObject) return put_without_nulls(source, patch, out);
   std::map<std::string_view, Value> unmatched;
@@ -211,7 +211,8 @@ Result<void> answer_assignment(Call& call, const Assignment& assignment, std::st
   return {};
 }
 
-// Meets the errors of JSON.MSET before anything is written. A key that comes again depends on the writes before.
+// Finds the errors of JSON.MSET before anything is written. For a repeated key, the outcome depends on the earlier
+// writes.
 Result<void> check_assignments(Call& call, std::span<const Assignment> assignments) {
   std::set<std::string_view> seen;
   for (size_t i = 0; i < assignments.size(); ++i) {
@@ -287,7 +288,7 @@ Result<void> run_del(Call& call) {
   CAIRN_TRY(Matches matches, document.find(path.steps));
   keep_outermost(matches);
   call.count(matches.size());
-  // As in Redis 8, the key goes with the last item of its root.
+  // As in Redis 8, deleting the last item of the root deletes the key.
   const auto is_item_of_root = [](const Match& match) { return match.place.size() == 2; };
   if (!matches.empty() && matches.size() == document.root().count && std::ranges::all_of(matches, is_item_of_root)) {
     document.erase("json.del");

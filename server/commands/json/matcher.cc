@@ -212,7 +212,7 @@ class Matcher {
   Source& source_;
   const Value& root_;
   Place place_{0U};
-  Patterns patterns_;  // This search has paid for them.
+  Patterns patterns_;  // The patterns whose compilation has been charged to this search.
 };
 
 }  // namespace

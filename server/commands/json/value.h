@@ -102,7 +102,7 @@ class Source {
   WorkBudget& work_;
   std::string error_;
   uint64_t unpaid_steps_ = 0, paid_steps_ = 0, steps_max_ = 1'000'000;
-  size_t walks_ = 0;  // The number of Items that are alive. A cycle among damaged pieces would raise it for ever.
+  size_t walks_ = 0;  // The number of Items that are alive. A cycle among corrupt pieces would raise it for ever.
   bool stopped_ = false, lacks_pieces_ = false;
 };
 

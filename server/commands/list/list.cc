@@ -227,7 +227,8 @@ void run_lrem(Call& call) {
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   const End from = count < 0 ? End::kHigh : End::kLow;
-  uint64_t seen = 0, leading = 0;  // matches at the end leave no gap
+  // `leading` counts the matches at the very end of the list, whose removal leaves no gap.
+  uint64_t seen = 0, leading = 0;
   std::vector<std::string> inner;
   list.walk(from, kSearchedFirst, [&](std::string_view row, std::string_view element) {
     const bool at_end = seen++ == leading;

@@ -7,9 +7,9 @@
 namespace cairn::server {
 namespace {
 constexpr int kBlockLevels = 3;
-constexpr int kBlockBits = 8;  // of each level
+constexpr int kBlockBits = 8;  // Each level groups 2^8 blocks of the level below.
 constexpr uint64_t kBlockSize = uint64_t{1} << kBlockBits;
-constexpr size_t kFractionAt = 9;              // behind the part and the position
+constexpr size_t kFractionAt = 9;  // The offset of the fraction in a row name, after the part byte and the position.
 constexpr size_t kDeadElementBytesMax = 1024;  // smaller elements stay on disk until their whole block is dead
 constexpr size_t kRenumberedBytesMax = 1u << 20;
 constexpr uint64_t kRenumberedMax = 4096;
@@ -219,7 +219,7 @@ void List::cut(End end, uint64_t count) {
   const std::string row = row_at(low ? count : size() - 1 - count);
   if (!rows_.call().ok()) return;
   const uint64_t survivor = position_of(row);
-  const uint64_t from = low ? first_ : survivor + 1, to = low ? survivor : end_;  // positions that die
+  const uint64_t from = low ? first_ : survivor + 1, to = low ? survivor : end_;  // The positions that are removed.
   if (edited_blocks_ > 0) {
     cut_edited_blocks(low ? Interval{position_row(from), row} : Interval{next_name(row), position_row(to)}, from, to,
                       survivor);

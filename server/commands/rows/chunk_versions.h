@@ -11,7 +11,7 @@
 namespace cairn::server {
 
 // Makes the range of the key `target` skip the versions of the long fields of the hash `source`, whose own version is
-// `owner`. Both are key prefixes, and may be the same. False: rows are missing.
+// `owner`. Both are key prefixes, and may be the same. Returns false if rows must be fetched first.
 bool skip_chunk_versions(RowView& rows, std::string_view source, uint64_t owner, std::string_view target);
 
 }  // namespace cairn::server

@@ -23,11 +23,11 @@ constexpr std::string_view error_for(NoRoom cause) {
   return {};
 }
 
-// A full disk keeps room for one round of deletions.
+// The state of the space that a full disk reserves for deletions.
 enum class DeletionRoom : uint8_t {
   kLeft,
   kComing,  // It is used up, and a compaction or a shorter log frees more. Deletions wait for that.
-  kSpent,   // It is used up, and nothing can be freed yet. Deletions go on, since only they can change that.
+  kSpent,   // It is used up, and nothing can be freed yet. Deletions continue, since only they can change that.
 };
 
 }  // namespace cairn::server

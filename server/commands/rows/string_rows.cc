@@ -10,7 +10,7 @@ namespace cairn::server {
 namespace {
 constexpr uint64_t kPatchLookupsMax = 4;  // Most patches are absent, so a scan pays sooner than for chunks.
 
-// Passes on what `bytes`, which begin at `at`, have of [from, to).
+// Calls `piece` with the part of `bytes` that lies in [from, to). `bytes` begins at the offset `at`.
 void visit_within(uint64_t from, uint64_t to, uint64_t at, std::string_view bytes, const PieceVisit& piece) {
   const uint64_t start = std::max(from, at), end = std::min(to, at + bytes.size());
   if (start < end) piece(start, bytes.substr(start - at, end - start));

@@ -35,7 +35,7 @@ struct StringSizes {
 
 class StringRows {
  public:
-  // Up to so many rows are read and deleted one by one. A scan or a prefix deletion would cost more.
+  // Up to this many rows are read and deleted one by one. A scan or a prefix deletion would cost more.
   static constexpr uint64_t kFewRows = 16;
 
   StringRows(RowView& rows, std::string_view key_prefix, const StringLayout& layout);
@@ -72,7 +72,7 @@ class StringRows {
   const StringLayout layout_;
   std::string row_key_;
   size_t prefix_bytes_ = 0;
-  uint64_t patches_seen_ = 0;  // by the present visit()
+  uint64_t patches_seen_ = 0;  // The patches that the current visit() has found.
 };
 
 }  // namespace cairn::server

@@ -18,7 +18,7 @@ class WorkBudget {
   WorkBudget() = default;
   explicit WorkBudget(uint64_t units) : left_(units), steps_left_(units * kStepsOfUnit), per_argument_(units / 256) {}
 
-  // Whether so many units are left. If not, the evaluator gives up as if rows were missing.
+  // Whether this many units are left. If not, the evaluator gives up as if rows were missing.
   bool expect(uint64_t units) {
     exceeded_ = exceeded_ || units > left_;
     return !exceeded_;

@@ -25,7 +25,7 @@ class KeyWalk {
         page_(page_of_meta_rows(ctx.keyspace, row_before_cursor(ctx.keyspace, cursor), 0)) {}
 
   // Calls `take(key)` for each key that is shown. The walk ends when that returns false, or at the first position
-  // behind `count` keys. False: rows are missing, or the script has to leave the loop.
+  // behind `count` keys. False: rows are missing, or the script has to move to a background thread.
   template <class Take>
   bool run(uint64_t count, Take take) {
     uint64_t looked_at = 0, position = cursor_of_row(page_.start_after);
@@ -46,7 +46,7 @@ class KeyWalk {
       const RowState state = ctx_.rows.across_ranges ? ctx_.rows.remote->page_of_keys(
                                                            page_, options_.pattern.value_or("*"), std::ref(visit), end)
                                                      : ctx_.rows.page(page_, std::ref(visit), end);
-      // On a leader, pages from the disk would grow old, for nobody holds their keys.
+      // On a leader, pages fetched from disk could become stale, because their keys are not locked.
       if (state != RowState::kFound) {
         ctx_.rows.work.expect(WorkBudget::kBackground);
         return false;
@@ -103,8 +103,8 @@ EvalStatus list_keys(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   return EvalStatus::kDone;
 }
 
-// The first key behind a random position, or else the first one of all. Where many keys share a position, it draws
-// one of a page.
+// Returns the first key after a random position, wrapping around at the end. If many keys share a position, it picks
+// one at random from a page of them.
 EvalStatus random_key(EvalContext& ctx) {
   const ScanOptions all;
   const size_t choices = is_ordered(ctx.keyspace) || is_compound(ctx.keyspace) ? kScanPageKeysMax : 1;
@@ -114,7 +114,7 @@ EvalStatus random_key(EvalContext& ctx) {
     return keys.size() < choices;
   };
   for (const uint64_t start : {ctx.rows.random() % kScanCursorEnd, uint64_t{0}}) {
-    // A small count keeps the pages small, and each walk goes on where the last one has ended.
+    // A small count keeps the pages small, and each walk continues where the last one has ended.
     uint64_t cursor = start;
     do {
       KeyWalk walk(ctx, cursor, all);

@@ -21,7 +21,7 @@ class ScriptCommandStats {
   };
 
   struct Denials {
-    static constexpr size_t kMax = 16;  // One script reports so many denials. Later ones are only counted as errors.
+    static constexpr size_t kMax = 16;  // One script reports this many denials. Later ones are only counted as errors.
     std::string user;
     uint64_t session = 0;
     std::vector<std::pair<std::string, std::string>> each;  // The reason and the object of each denial, as in ACL LOG.

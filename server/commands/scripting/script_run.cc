@@ -30,7 +30,8 @@ constexpr size_t kLogLineMax = 1024;
 
 using SharedSelectors = std::shared_ptr<const std::vector<acl::Selector>>;
 
-// Each thread keeps the last few, because every call brings their text. Null: the user may do everything.
+// Returns the caller's ACL selectors, or null for an unrestricted user. Each thread caches the last few, because every
+// call carries them as text.
 SharedSelectors selectors_of(const ScriptCall& call) {
   constexpr size_t kKept = 64;
   thread_local std::map<std::string, SharedSelectors, std::less<>> kept;
@@ -81,7 +82,7 @@ class ScriptRun final : private lua::Host {
       ctx_.reply.raw(refusal_);
       return EvalStatus::kRefused;
     }
-    // The keys that it has named come with the same fetch.
+    // Fetch the script's declared keys together with the missing row.
     if (!ctx_.rows.work.exceeded()) {
       for (const std::string_view key : call_.keys) (void)KeyAccess(ctx_, key).peek();
     }
@@ -146,7 +147,7 @@ class ScriptRun final : private lua::Host {
     return look_up(argv).known() ? "" : "ERR Invalid command passed to redis.acl_check_cmd()";
   }
 
-  // Scripts also ask with a command's name alone.
+  // redis.acl_check_cmd may be called with a command name and no arguments.
   bool may_run(Argv argv) override {
     const Invocation command = look_up(argv);
     if (selectors_ == nullptr || command.has_arity()) return !denial_of(command);
@@ -172,7 +173,7 @@ class ScriptRun final : private lua::Host {
 
   bool sees_all_keys() const { return has(ScriptCall::kAnySlot) || ctx_.rows.has_all_keys; }
 
-  // Its transaction runs in a keyspace that has no keys of the selected one.
+  // Whether the script's transaction runs in a keyspace that has no keys of the selected database.
   bool in_foreign_keyspace() const { return has(ScriptCall::kConfined) && call_.prefixes.empty(); }
 
   std::string objection(const Invocation& command) {
@@ -291,9 +292,9 @@ class ScriptRun final : private lua::Host {
   size_t notice_bytes_ = 0;
   ScriptCommandStats calls_;
   std::optional<uint16_t> first_slot_;  // The first key that the script has used has this slot.
-  bool placed_ = false;                 // it has used a key
+  bool placed_ = false;                 // The script has used a key, which fixes its slot.
   MemoryReservation memory_;
-  std::string refusal_;  // a whole reply
+  std::string refusal_;  // The complete reply with which the script is aborted.
 };
 
 }  // namespace

@@ -13,7 +13,7 @@ DocumentFilter::DocumentFilter(const Definition& index, Failure& failure) {
   expression_.bind({}, failure);
 }
 
-// A name of the schema comes before one of the hash.
+// A field of the schema takes precedence over a hash field of the same name.
 size_t DocumentFilter::slot_of(const Definition& index, std::string_view name, Failure& failure) {
   const auto known = std::ranges::find(inputs_, name, &Field::alias);
   if (known != inputs_.end()) return static_cast<size_t>(known - inputs_.begin());

@@ -32,7 +32,7 @@ struct ExpressionParser {
   }
   void constant(Value value) { emit({.kind = kConstant, .constant = std::move(value)}); }
 
-  // With the operators that have at least this strength.
+  // Parses an expression whose operators have at least the precedence `strength`.
   void operation(int strength, size_t depth) {
     failure.limit(depth, kNestingMax, "levels in an expression");
     operand(depth);

@@ -14,13 +14,13 @@ namespace {
 
 using Arguments = Function::Arguments;
 
-// False: it is missing, or a list.
+// Converts the value to text. Returns false if it is missing or a list.
 bool make_text(Value& value) {
   if (value.kind == Value::Kind::kNumber) value = Value::of_text(number_text(value.number));
   return value.kind == Value::Kind::kText;
 }
 
-// As numbers if one is a number and the other reads as one. Missing values and lists are neither equal nor different.
+// Compares numerically if one value is a number and the other parses as one. Missing values and lists are unordered.
 std::partial_ordering compared(Arguments in) {
   if (in[0].kind == Value::Kind::kNumber || in[1].kind == Value::Kind::kNumber)
     if (const auto a = in[0].as_number(), b = in[1].as_number(); a && b) return *a <=> *b;
@@ -103,7 +103,7 @@ Value geo_distance(Arguments in) {
   return at == in.size() ? Value::of_number(std::round(points[0].meters_to(points[1]) * 100) / 100) : Value{};
 }
 
-// Of seconds since 1970, in UTC.
+// Returns one calendar field, in UTC, of a Unix time in seconds.
 Value utc_date_part(Arguments in, int std::tm::*part, int plus = 0) {
   const auto seconds = in[0].as_number();
   if (!seconds || !(std::fabs(*seconds) < 1e15)) return {};

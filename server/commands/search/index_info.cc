@@ -8,7 +8,7 @@
 namespace cairn::server::search {
 namespace {
 
-// Each writes a name and its value.
+// Each method writes one name and its value into the reply.
 struct InfoWriter : RespWriter {
   using RespWriter::RespWriter;
 

@@ -24,7 +24,7 @@ void Scanner::expect(std::string_view token) {
 }
 
 void Scanner::syntax_error() {
-  // Redis OM looks for the first two words.
+  // The client library Redis OM matches on the words "Syntax error".
   if (!failure_.failed()) failure_.fail("Syntax error at offset " + std::to_string(at_) + " near ", rest());
 }
 

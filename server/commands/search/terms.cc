@@ -12,9 +12,9 @@
 namespace cairn::server::search {
 namespace {
 
-constexpr char kValueMark = 1;  // behind the number of the field. The term of a missing field ends before it.
+constexpr char kValueMark = 1;  // This byte follows the field number in a term. The term for a missing field lacks it.
 constexpr size_t kUncutTermBytes = 256;
-constexpr int kCellBits = 26;                            // of each coordinate in a score
+constexpr int kCellBits = 26;                            // The bits of each coordinate in a geo score.
 constexpr GeoPoint kLastPoint{179.9999999, 85.0511287};  // The very edges of the map have scores beyond all cells.
 
 uint64_t cell_of(GeoPoint point) {

@@ -18,7 +18,7 @@ struct DocumentTerms {
   // Why the index leaves the document out, or empty. The document keeps the terms of its valid fields, or of its unique
   // ones if it is too large: no other document may take its values, and an expiry may make it indexable.
   std::string failure;
-  size_t split_bytes = 0;  // So many bytes were split into tags and words.
+  size_t split_bytes = 0;  // This many bytes were split into tags and words.
 };
 // The function does not look at the index's FILTER.
 DocumentTerms terms_of(const Definition& index, Document& document);

@@ -5,7 +5,7 @@
 namespace cairn::server::search {
 namespace {
 
-// The bytes of the number or text at the beginning. In a text, 0 1 is a zero and 0 0 the end.
+// Consumes one encoded number or text from `in`. In a text, the bytes 0 1 encode a zero byte, and 0 0 ends it.
 std::string_view take_item(std::string_view& in) {
   const auto kind = static_cast<Value::Kind>(in[0]);
   size_t length = kind == Value::Kind::kNumber ? 1 + sizeof(double) : 1;

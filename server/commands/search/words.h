@@ -17,7 +17,7 @@ using Params = std::map<std::string_view, std::string_view>;  // The values of P
 // The keyword that `word` is. Empty: none of them.
 std::string_view keyword_among(std::string_view word, std::initializer_list<std::string_view> keywords);
 
-// Keeps the first error. Parsers go on with harmless values after it, and end their loops.
+// Keeps the first error. Parsers continue with harmless values after it, and end their loops.
 class Failure {
  public:
   bool failed() const { return !message_.empty(); }

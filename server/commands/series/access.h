@@ -22,8 +22,8 @@ using Labels = std::vector<Label>;  // The labels keep the order in which they w
 inline constexpr size_t kLabelsMax = 256;
 inline constexpr size_t kLabelsBytesMax = 64 * 1024;  // This limits the names and values of one series together.
 
-// No function of this file writes a reply. Where rows are missing, or the work must leave the loop, `call` is no longer
-// ok().
+// No function of this file writes a reply. Where rows are missing, or the work must move to a background thread, `call`
+// is no longer ok().
 
 // None: the key is no series.
 std::optional<Labels> labels_of(Call& call, std::string_view key);

@@ -26,7 +26,7 @@ std::string BlockRows::row_key(uint64_t end_ms) const {
 void BlockRows::walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit) {
   RowView& rows = call_.ctx.rows;
   const uint64_t kept_ms = kept_from_ms(rows), end_ms = std::min(high_ms + 1, head_.sealed_end_ms);
-  // An evaluation that is repeated a moment later asks for the same page.
+  // Round the bound down, so that a retry a moment later requests the same page.
   if (kept_ms != 0 && low_ms <= kept_ms) low_ms = kept_ms - kept_ms % rows.block_period_ms;
   low_ms = std::max(low_ms, head_.oldest_ms);
   if (low_ms >= end_ms) return;
@@ -65,7 +65,8 @@ bool BlockRows::decode(const Block& block, Samples& out) {
          call_.take(decode_block(block.bytes, out) ? KeyState::kFound : KeyState::kCorrupt);
 }
 
-// Under a retention a block without samples keeps its row. A deletion has no time of death, and would keep its file.
+// With a retention, an emptied block keeps its row. A tombstone never expires, so it would keep its file from being
+// dropped.
 void BlockRows::put(Name name, std::span<const Sample> samples) {
   RowView& rows = call_.ctx.rows;
   if (!call_.ok() || !call_.spend(work_to_encode(samples.size()))) return;

@@ -32,7 +32,7 @@ class BlockRows {
   BlockRows(Call& call, Head& head, const std::string& key_prefix)
       : call_(call), head_(head), key_prefix_(key_prefix) {}
 
-  // Visits the living blocks that end from `low_ms` to `high_ms`. `expected`: so many rows are read at first.
+  // Visits the living blocks that end from `low_ms` to `high_ms`. `expected`: this many rows are read at first.
   void walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit);
   bool decode(const Block& block, Samples& out);  // Replaces `out` by the block's samples. False: the call has failed.
 

@@ -80,7 +80,7 @@ class SampleDownsampler {
   const Aggregator aggregator_;
   const uint64_t wanted_from_ms_;
   const Emit emit_;
-  uint64_t left_;  // So many more buckets are allowed by COUNT.
+  uint64_t left_;  // This many more buckets are allowed by COUNT.
   uint64_t empty_left_ = kEmptyBucketsMax;
   bool too_many_empty_ = false;
   std::optional<Extent> filled_;

@@ -8,7 +8,7 @@ constexpr uint8_t kPayloadFormat = 1;
 constexpr std::string_view kTooManyDumped = "ERR TSDB: DUMP and RESTORE take at most 100000000 samples";
 constexpr std::string_view kBadPayload = "ERR Bad data format";
 
-// Looks at the headers of the blocks. Returns the error; empty: none.
+// Looks at the headers of the blocks. Returns an error text, which is empty on success.
 std::string_view check_headers(Call& call, std::string_view blocks) {
   const RowView& rows = call.ctx.rows;
   uint64_t samples = 0, next_ms = 0;

@@ -12,7 +12,7 @@ inline constexpr uint64_t kDumpedSamplesMax = 100'000'000;
 // Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
 void dump_series(Call& call, std::string_view key, std::string& out);
 // dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops after `bytes_max` of output,
-// and then returns the time at which to go on.
+// and then returns the time at which to continue.
 class Series;
 void dump_head(const Options& options, Settings settings, std::string& out);
 std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
@@ -27,7 +27,8 @@ void put_dumped(const Dumped& dumped, std::string& out);  // Appends what dump_s
 std::optional<Dumped> check_dumped(Call& call, std::string_view bytes);
 // Requires: the key is absent. Samples that the keyspace's retention would hide are left out.
 void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms);
-// Adds the samples to a series without rules, and replaces those of the same times. False: the command ends.
+// Adds the samples to a series without rules, and replaces those of the same times. Returns false if the command must
+// stop.
 bool extend_series(Call& call, std::string_view key, const Dumped& dumped);
 
 }  // namespace cairn::server::series

@@ -31,7 +31,7 @@ struct Query {
   Stamp stamp = Stamp::kStart;
   bool empty = false;  // The option EMPTY: buckets without samples are reported too.
 
-  // A result is so many consecutive Samples with one time: one for each aggregator.
+  // A result is this many consecutive Samples with one time: one for each aggregator.
   size_t values_per_result() const { return aggregators.empty() ? 1 : aggregators.size(); }
 };
 
@@ -57,7 +57,7 @@ class QueryParser {
   bool needs_buckets_ = false;
 };
 
-// `words` are from, to and the options of TS.RANGE. Returns the error; empty: none.
+// `words` are from, to and the options of TS.RANGE. Returns an error text, which is empty on success.
 std::string parse_query(Argv words, Query& query);
 
 // The parsers return false if the text is no time from 0 to kTimeMax, or no value. NaN and the infinities are values.

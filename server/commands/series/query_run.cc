@@ -143,7 +143,7 @@ class QueryRun {
     std::pair<uint64_t, uint64_t> found{query_.from_ms, 0};
     if (query_.count > kTimeMax) return found;
     if (query_.empty) return find_last_buckets_with_empty_ones();
-    std::optional<uint64_t> start_ms;  // of the earliest wanted bucket so far
+    std::optional<uint64_t> start_ms;  // The start of the earliest wanted bucket so far.
     uint64_t left = query_.count;
     scan_passing(query_.from_ms, query_.to_ms, End::kHigh, [&](std::span<const Sample> piece) {
       for (const Sample& sample : std::views::reverse(piece)) {

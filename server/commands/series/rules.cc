@@ -9,7 +9,7 @@
 namespace cairn::server::series {
 namespace {
 
-// A Partner opens the other series of a rule, if that names this one too.
+// Opens the other series of a compaction rule, if that series refers back to this one.
 class Partner {
  public:
   enum class Role : uint8_t { kSource, kDestination };
@@ -125,7 +125,7 @@ void replace_buckets(Series& destination, uint64_t from_ms, uint64_t to_ms, cons
   if (changed) notify(destination.call().ctx, kModuleEvent, "ts.add:dest", destination.key());
 }
 
-// Something has changed about the buckets of these times.
+// A time interval of the source whose buckets must be computed again.
 struct Change {
   uint64_t first_ms = 0;
   uint64_t last_ms = 0;

@@ -11,7 +11,7 @@ namespace cairn::server::series {
 namespace {
 constexpr char kOpenRow = 'o', kSettingsRow = 'l';
 constexpr size_t kTrimmedBySeal = 8;
-constexpr uint64_t kFirstBlocks = 8;  // that a scan reads
+constexpr uint64_t kFirstBlocks = 8;  // The number of blocks that a scan reads at first.
 constexpr uint64_t kWindowsOfRetention = 16;
 
 // All limits follow from RowLimits::block_samples_min; the comments have their values for 240.
@@ -30,7 +30,7 @@ void note_removed(Series::Removed& removed, uint64_t count, uint64_t first_ms, u
   removed = {removed.count + count, std::min(removed.first_ms, first_ms), std::max(removed.last_ms, last_ms)};
 }
 
-// False: there was none in the interval.
+// Removes the samples of the interval. Returns false if there were none.
 bool cut_out(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed& removed) {
   const std::span<const Sample> gone = between(samples, from_ms, to_ms);
   if (gone.empty()) return false;
@@ -40,7 +40,7 @@ bool cut_out(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed
   return true;
 }
 
-// Returns the error, and leaves `kept` alone then.
+// Applies the duplicate policy to `kept`. If it returns an error, `kept` is unchanged.
 std::string_view resolve_duplicate(Policy policy, double& kept, double value) {
   if (policy == Policy::kBlock)
     return "ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode";
@@ -137,7 +137,7 @@ void Series::note_open_buckets() {
   }
 }
 
-// The time is rounded up to a window, so that the order of due keys changes seldom.
+// The time is rounded up to a window, so that the key seldom moves in the order of expiry.
 void Series::note_activity() {
   const RowView& rows = call_.ctx.rows;
   if (rows.retention_ms == 0) return;

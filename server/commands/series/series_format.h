@@ -46,12 +46,12 @@ struct Head {
 
   // The open block has the samples between the sealed ones and the newest.
   GorillaEncoder open;
-  uint64_t earlier_bytes = 0;  // So many bytes of the open block's stream are in a row of their own.
+  uint64_t earlier_bytes = 0;  // This many bytes of the open block's stream are in a row of their own.
   std::string tail;            // The rest of the open block's stream.
   std::optional<Sample> newest;
 
   void encode(std::string& out) const;
-  bool decode(std::string_view payload);  // False: the payload is damaged.
+  bool decode(std::string_view payload);  // False: the payload is corrupt.
 };
 
 struct Rule {
@@ -85,7 +85,7 @@ struct Settings {
   std::vector<Rule> rules;
 
   void encode(std::string& out) const;
-  bool decode(std::string_view row);  // False: the row is damaged.
+  bool decode(std::string_view row);  // False: the row is corrupt.
 };
 
 }  // namespace cairn::server::series

@@ -46,7 +46,7 @@ void answer_range(Call& call, bool reverse) {
   if (call.ok()) call.close_array(start, count);
 }
 
-// TS.INFO tells this of the visible samples of a block.
+// What TS.INFO reports about the visible samples of one block.
 struct Chunk {
   uint64_t first_ms = 0;
   uint64_t last_ms = 0;

@@ -26,7 +26,7 @@ class OptionWords {
   OptionWords(Call& call, Syntax command, size_t from)
       : call_(call), command_(command), words_(call.argv.subspan(from), options_of(command)) {}
 
-  // False: an error was answered.
+  // Returns false after answering an error.
   bool parse() {
     while (words_.next()) {
       if (const std::string_view error = option(); !error.empty()) return call_.reject(error);
@@ -44,7 +44,7 @@ class OptionWords {
     if (labels_) settings.labels = std::move(*labels_);
   }
 
-  Options options;  // parse() changes those that are named
+  Options options;  // parse() overwrites only the options that the command gives.
   std::optional<Policy> on_duplicate;
   std::string_view time = "*";
 
@@ -127,7 +127,7 @@ class OptionWords {
   std::optional<Labels> labels_;
 };
 
-// Returns the error; empty: none.
+// Returns an error text, which is empty on success.
 std::string_view parse_sample(const Call& call, std::string_view time, std::string_view value, Sample& sample) {
   if (!parse_value(value, sample.value)) return kInvalidValue;
   if (time != "*") return parse_time(time, sample.ms) ? "" : kInvalidTime;
@@ -155,7 +155,7 @@ bool add_and_answer(Series& series, Sample sample, Policy policy) {
   return true;
 }
 
-// False: the command ends. A new series is stored only with its first sample.
+// Returns false if the command must stop. A new series is stored only with its first sample.
 bool find_or_create(Series& series, OptionWords& words) {
   if (!series.call().ok()) return false;
   if (!series.exists()) words.create(series);
@@ -204,7 +204,7 @@ std::string_view parse_rule_aggregation(OptionReader& options, Rule& rule) {
   return parse_time(options.take(1)[0], rule.align_ms) ? "" : "ERR TSDB: Couldn't parse alignTimestamp";
 }
 
-// Returns the error; empty: none. Without SINCE, the rule's `since_ms` is above every time.
+// Returns an error text, which is empty on success. Without SINCE, the rule's `since_ms` is above every time.
 std::string parse_rule(const Call& call, Rule& rule) {
   OptionReader options(call.argv.subspan(3), options_of(Syntax::kRule));
   rule.since_ms = UINT64_MAX;
@@ -263,7 +263,7 @@ void run_add(Call& call) {
   notify(call.ctx, kModuleEvent, "ts.add", call.argv[1]);
 }
 
-// Where rows are missing, it goes on to name those of the other keys.
+// Continues after missing rows, so that the rows of all keys are fetched together.
 void run_madd(Call& call) {
   Argv rest = call.argv.subspan(1);
   if (rest.size() % 3 != 0) return call.reply.error("ERR wrong number of arguments for 'ts.madd' command");

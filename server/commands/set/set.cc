@@ -31,7 +31,7 @@ void answer_members(Collection& set) {
   visit_set(set, [&](std::string_view member) { return set.call().item(member); });
 }
 
-// False: the command ends.
+// Returns false if the command must stop.
 bool combine_sets(Call& call, Algebra algebra, Argv keys, const std::function<bool(std::string_view)>& visit) {
   const Asking asking(call.ctx);
   std::deque<Collection> sets;

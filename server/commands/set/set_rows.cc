@@ -43,7 +43,7 @@ void add_packed_member(Collection& set, size_t index, std::string_view member) {
   add_member(set, member_row(member), member);
 }
 
-// Among rows, the last member moves into its place.
+// In a set that is stored as rows, the last member takes the index of the removed one.
 void remove_member(Collection& set, std::string_view member, uint64_t place) {
   --set.count;
   if (PackedItems* members = set.packed()) return members->erase(place);

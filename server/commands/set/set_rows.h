@@ -11,7 +11,7 @@ bool set_membership(Collection& set, std::string_view member, bool wanted);
 // Fills a new set. Requires: the members are distinct.
 void fill_set(Collection& set, std::span<const std::string> members);
 std::string member_at(Collection& set, uint64_t place);
-// Takes out so many random members, fewer than all, and shows each to `see`.
+// Takes out this many random members, fewer than all, and shows each to `see`.
 void pop_members(Collection& set, uint64_t count, const std::function<void(std::string_view member)>& see);
 // Visits all members. A small set of integers is visited in numeric order, as in Redis.
 void visit_set(Collection& set, const std::function<bool(std::string_view member)>& visit);

@@ -28,7 +28,7 @@ std::string_view separator(std::string_view below, std::string_view key) {
   return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
 }
 
-// The search would wait for one line after another.
+// Prefetches the row into the CPU cache. A binary search would otherwise miss one cache line after another.
 void prefetch_lines(std::string_view row) {
   constexpr size_t kCacheLine = 64, kBytesMax = 1024;
   for (size_t at = 0; at < std::min(row.size() + kCacheLine, kBytesMax); at += kCacheLine)
@@ -57,7 +57,7 @@ struct Stretch {
   size_t low, high;
 
   TreeEntry take() { return node[from == End::kLow ? low++ : --high]; }
-  // Passes whole entries, and takes their keys off `keys`.
+  // Skips whole entries, and subtracts their key counts from `keys`.
   void skip(uint64_t& keys) {
     if (keys == 0 || low >= high) return;
     const uint64_t first = node.count_before(low), end = node.count_before(high), most = std::min(keys, end - first);
@@ -71,7 +71,7 @@ struct Stretch {
 };
 }  // namespace
 
-// For the next call of the collection.
+// Builds the row name of a node. It is valid only for the next call of the Collection.
 [[gnu::always_inline]] inline std::string_view CountedTree::node_row(char part, size_t level, std::string_view name) {
   char* const row = rows_.name_room(prefix_.size() + 2 + name.size());
   char* const out = prefix_.empty() ? row : write_raw(row, prefix_);
@@ -132,7 +132,8 @@ void CountedTree::walk(Walk how, const Visit& visit) {
   if (how.low < how.high) walk_node(shape_.height, root(), how, visit);
 }
 
-// Once a node is missing, the walk only asks for further ones: for as many keys as were expected and passed.
+// After a missing node, the walk only requests further nodes for the same fetch: enough for the keys expected and
+// passed.
 bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& visit) {
   Call& call = rows_.call();
   const TreeNode node = load(level, entry);
@@ -184,8 +185,8 @@ void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacem
     after.empty() ? remove_node(level, entry.key) : store(level, entry.key, span_of(after), node, replacement);
 }
 
-// True: one key has come or gone, or has taken the place of another one, and the leaf neither splits nor goes. That is
-// written, and `entry` has the count.
+// The fast path for inserting, erasing or replacing one key when the leaf neither splits nor becomes empty. Returns
+// true if it has written the leaf and updated the count in `entry`.
 bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) {
   if (keys.size() > 2 || leaf.size() == 0 || keys.front().empty() || !rows_.call().ok()) return false;
   const size_t from = leaf.lower_bound(keys.front());
@@ -208,7 +209,8 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
   return true;
 }
 
-// True: only the count of one child has changed, as it mostly is. That is written, and `entry` has it.
+// Returns true in the usual case that only one child's count has changed. The count is then written, and `entry`
+// updated.
 bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after) {
   Entries made;
   size_t next = 0;
@@ -219,7 +221,8 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
     const Keys taken(keys.begin(),
                      above == node.size() ? keys.end() : std::lower_bound(keys.begin(), keys.end(), node.key(above)));
     change(level - 1, child, taken, made);
-    path_.resize(std::min<size_t>(path_.size(), shape_.height - level + 1));  // their rows are written
+    // Forget the cached nodes whose rows are rewritten.
+    path_.resize(std::min<size_t>(path_.size(), shape_.height - level + 1));
     if (above > 0 && taken.size() == all && made.size() == 1) {
       const uint64_t more = made[0].count - child.count;
       if (more == 0 || !shape_.counted) return true;

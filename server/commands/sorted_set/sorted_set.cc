@@ -63,7 +63,7 @@ void answer_rank(Call& call, End from) {
   if (scored) write_score(call.reply, *score);
 }
 
-// Returns the order keys, from that end.
+// Pops up to `wanted` members from `end`, and returns their order keys (score and member).
 std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
   const uint64_t count = std::min(static_cast<uint64_t>(wanted), set.size());
   if (count == 0) return {};

@@ -130,7 +130,7 @@ Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
   return set.rows.call().ok() ? Slice{first, behind - first} : Slice();
 }
 
-// Where the orders disagree, other members lie between those that a range by member names.
+// With unequal scores, members outside a lexicographic range can lie between its ends. This detects them.
 bool is_stray(std::string_view key, const RangeQuery& query) {
   return query.by == By::kMember &&
          (precedes(member_of(key), query.min, End::kLow) || !precedes(member_of(key), query.max, End::kHigh));

@@ -93,7 +93,7 @@ Group::Group(Stream& stream, std::string_view name)
 }
 
 void Group::save() {
-  // A leader that has not yet heard of the level keeps up the indexes that another one has begun.
+  // A leader that does not know the new cluster level yet still maintains indexes that an earlier leader has begun.
   if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kPendingIndexesLevel) indexed_ = Indexed::kPartly;
   if (indexed_ == Indexed::kPartly) extend_indexes();
   if (lowest_gone_ && !is_complete(std::nullopt)) {
@@ -206,7 +206,7 @@ std::optional<uint64_t> Group::lag() const {
   });
 }
 
-// Counting on is wrong where the group has passed entries that are gone.
+// The count of read entries cannot simply be incremented if the group has skipped deleted entries.
 void Group::advance(StreamId id) {
   const bool counts_on =
       entries_read && id != stream_.last_id() && last_id >= stream_.first_id() && !stream_.has_gaps_from(last_id);

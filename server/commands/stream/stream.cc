@@ -16,7 +16,7 @@ struct TrimOptions {
   std::optional<OnReference> on_reference;
   bool approximate = false;
   bool create = true;
-  size_t next = 2;  // the argument behind them
+  size_t next = 2;  // The index of the first argument after the options.
 };
 
 bool read_not_negative(Call& call, size_t at, const std::string& option, int64_t& value) {
@@ -60,7 +60,7 @@ bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
          call.reject("ERR syntax error, LIMIT cannot be used without the special ~ option");
 }
 
-// The oldest entries that the groups let go are deleted: at most `count`, and none above `highest`.
+// Deletes the oldest entries that `rule` allows to be deleted: at most `count`, and none above `highest`.
 uint64_t trim_released(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
   StreamEntryReferences references(stream, rule);
   Call& call = stream.rows.call();
@@ -94,7 +94,7 @@ uint64_t trim_stream(Stream& stream, const TrimOptions& options) {
   return count;
 }
 
-// What XADD was told of the new id.
+// The id argument of XADD, parts of which may be left to the server.
 struct WantedId {
   std::optional<uint64_t> ms, sequence;
 

@@ -22,7 +22,7 @@ void run_xpending(Call& call);
 void run_xrange(Call& call);
 void run_xread(Call& call);
 void run_xreadgroup(Call& call);
-void run_blocked_xreadgroup(Call& call);  // A later look for a client that waits. It does not count as a poll.
+void run_blocked_xreadgroup(Call& call);  // Retries XREADGROUP for a blocked client. It does not count as a poll.
 void run_xrevrange(Call& call);
 void run_xsetid(Call& call);
 void run_xtrim(Call& call);

@@ -1,4 +1,4 @@
-// What the groups of a stream still want of its entries, for the options KEEPREF, DELREF and ACKED.
+// Tracks which entries of a stream its consumer groups still refer to, for the options KEEPREF, DELREF and ACKED.
 #pragma once
 
 #include <deque>

@@ -63,16 +63,16 @@ bool parse_pending_filter(Call& call, Group::Filter& filter) {
 }
 
 struct Claim {
-  int64_t idle_ms = 0;  // at least
+  int64_t idle_ms = 0;  // The minimum idle time.
   uint64_t time_ms = 0;
-  int64_t count = -1;  // of deliveries; negative: count on
+  int64_t count = -1;  // The delivery count to set. If it is negative, the present count continues.
   bool force = false, ids_only = false;
   StreamId last_id = {};
 };
 
 enum class Claimed : uint8_t { kNo, kYes, kEntryGone };
 
-// For the consumer argv[3]. Writes a claimed entry to the reply.
+// Claims one entry for the consumer argv[3], and writes it to the reply if that succeeds.
 Claimed claim_entry(Call& call, NamedGroup& named, const Claim& claim, StreamId id,
                     const std::optional<Delivery>& before) {
   if (!before && !claim.force) return Claimed::kNo;

@@ -19,7 +19,8 @@ class StreamRead {
   void run() {
     if (!parse()) return;
     const Asking asking(call_.ctx);  // also where it is the attempt of a client that would block
-    std::vector<std::optional<StreamId>> after(keys_.size());  // without a value: ">"
+    // The id after which to read each stream. No value stands for ">".
+    std::vector<std::optional<StreamId>> after(keys_.size());
     for (size_t i = 0; i < keys_.size(); ++i) {
       if (!resolve(i, after[i]) && (call_.ok() || call_.ctx.rows.work.exceeded())) return;
     }

@@ -11,7 +11,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kIdBytes = 16;
 constexpr uint64_t kEntriesAtFirst = 1024;
-constexpr uint64_t kTrimmedOneByOne = 1024;  // more entries go by prefixes, which are about as many
+// More entries are removed by prefix deletions, of which a trim needs about this many.
+constexpr uint64_t kTrimmedOneByOne = 1024;
 }  // namespace
 
 std::string id_row(std::string prefix, StreamId id) {
@@ -58,8 +59,8 @@ std::string Stream::entry_prefix() const {
 Interval Stream::entries(StreamId low, StreamId high) const {
   if (size() == 0) return {};
   if (std::max(low, first_) > std::min(high, last_)) return {};
-  // No row lies above the last id. That may be of this very moment, and a page from the disk serves only the same
-  // bounds.
+  // No row lies above the last id, so use a constant bound there. The last id may change before a retry, and a page
+  // fetched from disk is reused only for equal bounds.
   const StreamId end = high >= last_ ? kHighestId : high;
   return {id_row(entry_prefix(), std::max(low, first_)), next_name(id_row(entry_prefix(), end))};
 }

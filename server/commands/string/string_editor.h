@@ -27,7 +27,7 @@ class StringEditor {
   // `key` is a loaded string, or absent.
   StringEditor(EvalContext& ctx, KeyAccess& key) : ctx_(ctx), key_(key) {}
 
-  // Goes on when the ranges can be read and written. The string grows to the end of the last written one.
+  // Loads the byte ranges, so that they can be read and written. The string grows to the end of the last written one.
   Answered load(std::span<const ByteRange> ranges);
   // These two require loaded ranges. Bytes behind the end of the string read as zero.
   char byte_at(uint64_t offset);
@@ -46,7 +46,7 @@ class StringEditor {
   };
   struct Page {
     uint64_t number = 0;
-    std::string_view stored = {};  // Zero bytes fill it up.
+    std::string_view stored = {};  // The page's stored bytes. Any bytes after them are zero.
     bool has_patch = false;
     std::string changed = {};  // Empty: nothing was written.
   };

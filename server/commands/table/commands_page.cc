@@ -47,7 +47,7 @@ std::string name_rows(const std::string& first, const std::vector<std::string_vi
   return row.empty() ? rows : rows + row + " |\n";
 }
 
-// The version of Redis, the numbers of commands and subcommands.
+// The placeholders are the version of Redis, and the numbers of commands and subcommands.
 constexpr std::string_view kIntroduction = R"(# Commands
 
 <!-- `cairnd dump commands` prints this page; a unit test compares. -->

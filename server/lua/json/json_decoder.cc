@@ -34,12 +34,12 @@ class JsonDecoder {
   }
 
  private:
-  // Punctuation stands for itself.
+  // The kind of a punctuation token is its character.
   enum Kind : char { kEnd, kString, kNumber, kBoolean, kNull, kError };
   struct Token {
     char kind = kEnd;
     size_t at = 0;
-    std::string_view text{};  // of a string, or of an error
+    std::string_view text{};  // The content of a string, or the message of an error.
     double number = 0;
   };
 
@@ -111,7 +111,7 @@ class JsonDecoder {
     at_ += static_cast<size_t>(end - start);
   }
 
-  // Of "\uXXXX".
+  // Parses the UTF-16 code unit of a "\uXXXX" escape.
   std::optional<uint32_t> code_unit(size_t ahead) const {
     if (peek(ahead) != '\\' || peek(ahead + 1) != 'u') return std::nullopt;
     uint32_t unit = 0;
@@ -159,7 +159,7 @@ class JsonDecoder {
     token_.text = unescaped_;
   }
 
-  // The one that begins with the current token, inside of `depth` others.
+  // Parses and pushes the value that begins at the current token. `depth` is its nesting depth.
   void push_value(int depth) {
     switch (token_.kind) {
       case kString: return push_text(state_, token_.text);

@@ -12,7 +12,7 @@ class JsonEncoder {
   JsonEncoder(lua_State* state, const JsonSettings& settings, Text& out)
       : state_(state), settings_(settings), out_(out) {}
 
-  // The one at the top, which is inside of `depth` tables.
+  // Encodes the value at the top of the Lua stack. `depth` is its nesting depth.
   void write_value(int depth) {
     spend(kStepsPerElement);
     switch (lua_type(state_, -1)) {
@@ -61,7 +61,7 @@ class JsonEncoder {
     }
   }
 
-  // 0: it is written as an object, as the empty table is.
+  // Returns 0 if the table is to be encoded as an object, as an empty table is.
   int64_t array_length(int table) {
     int64_t highest = 0, count = 0;
     for (lua_pushnil(state_); lua_next(state_, table); lua_pop(state_, 1), ++count) {

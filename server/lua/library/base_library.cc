@@ -1,4 +1,4 @@
-// The global functions, but for the protected calls.
+// Lua's global functions, except pcall and xpcall (protected_calls.cc).
 #include <utility>
 
 #include "server/lua/library/libraries.h"
@@ -57,7 +57,7 @@ int start_iteration(lua_State* state) {
   return 3;
 }
 
-// Lua's own overflows when it counts the results (CVE-2025-46817).
+// Replaces Lua's unpack, which overflows when it counts its results (CVE-2025-46817).
 int base_unpack(lua_State* state) {
   spend(kStepsPerCall);
   luaL_checktype(state, 1, LUA_TTABLE);
@@ -96,7 +96,7 @@ int read_pieces(lua_State* state) {
     lua_pushvalue(state, 1);
     lua_call(state, 0, 1);
     if (!lua_isnil(state, -1) && !lua_isstring(state, -1)) {
-      luaL_where(state, 3);  // behind pcall and load
+      luaL_where(state, 3);  // Level 3 is the script, below the frames of pcall and load.
       push_text(state, "reader function must return a string");
       lua_concat(state, 2);
       raise_top(state);

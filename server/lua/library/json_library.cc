@@ -6,7 +6,7 @@
 
 namespace cairn::server::lua {
 namespace {
-// What cjson.new() makes has its own settings as an upvalue. The shared `cjson` has those of the run.
+// An instance made by cjson.new() has its settings in an upvalue. The global `cjson` uses those of the current run.
 JsonSettings& json_settings(lua_State* state) {
   spend(2 * kStepsPerCall);
   void* own = lua_touserdata(state, lua_upvalueindex(1));

@@ -38,7 +38,7 @@ int math_randomseed(lua_State* state) {
   return 0;
 }
 
-// It takes a round for each bit between the two numbers.
+// Charges for fmod, which loops once for each bit by which the exponents of its arguments differ.
 int prepare_fmod(lua_State* state) {
   int dividend = 0, divisor = 0;
   std::frexp(lua_tonumber(state, 1), &dividend);

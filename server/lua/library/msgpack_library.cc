@@ -10,7 +10,7 @@ namespace cairn::server::lua {
 namespace {
 constexpr int kPackedDepthMax = 16;  // deeper tables become nil, which also ends cycles
 
-// The first byte of a value. Of a family with several widths, the narrowest.
+// The first byte of an encoded value. For types with several widths, only the narrowest is listed.
 enum Tag : uint8_t {
   kFixMapTag = 0x80,
   kFixArrayTag = 0x90,
@@ -33,7 +33,7 @@ void put_tagged(Text& out, uint64_t tag, uint64_t value = 0, int bytes = 0) {
   while (bytes-- > 0) out += static_cast<char>(value >> 8 * bytes);
 }
 
-// With the narrowest tag of the family that has room for `bits`.
+// Writes `value` in the narrowest width of its type that can hold `bits`.
 void put_narrowest(Text& out, uint64_t tag, int bytes, uint64_t value, uint64_t bits) {
   for (; 8 * static_cast<uint64_t>(bytes) < bits; bytes *= 2) ++tag;
   put_tagged(out, tag, value, bytes);
@@ -96,7 +96,7 @@ void pack_string(Text& out, std::string_view text) {
   out += text;
 }
 
-// Pops it.
+// Encodes the value at the top of the Lua stack, and pops it.
 void pack_value(lua_State* state, Text& out, int depth) {
   spend(kStepsPerElement);
   switch (lua_type(state, -1)) {
@@ -176,7 +176,7 @@ class Unpacker {
     return static_cast<int64_t>(take_unsigned(bytes) << unused_bits) >> unused_bits;
   }
 
-  // The table grows with what is really there, whatever `count` says.
+  // `count` is untrusted, so the table is not preallocated.
   void push_table(uint64_t count, bool keyed, int depth) {
     spend_on_level(depth);
     lua_newtable(state_);

@@ -5,7 +5,7 @@ namespace cairn::server::lua {
 namespace {
 constexpr double kSecondsPerStep = 3e-9;
 
-// The work of the run stands for its processor time, so a script that runs again reads the same values.
+// os.clock is derived from the script's step count, so a script that is run again reads the same values.
 int os_clock(lua_State* state) {
   spend(kStepsPerCall);
   lua_pushnumber(state, static_cast<double>(meter.steps_reported + meter.steps_pending) * kSecondsPerStep);

@@ -9,7 +9,7 @@ namespace cairn::server::lua {
 namespace {
 constexpr int kBacktrackingDepthMax = 1000;
 
-// What "%" and `name` stand for.
+// Whether `c` matches the escape "%" + `name`, such as %d.
 bool escape_has(char name, char c) {
   bool has = false;
   switch (to_lower(name)) {
@@ -28,7 +28,7 @@ bool escape_has(char name, char c) {
   return has != is_upper(name);
 }
 
-// `set` is what stands between the brackets.
+// Whether `c` is in a character set. `set` is the text between the brackets.
 bool set_has(std::string_view set, char c) {
   const bool negated = set[0] == '^';
   const auto code = [](char byte) { return static_cast<unsigned char>(byte); };
@@ -71,7 +71,7 @@ int Matcher::push_captures() {
 }
 
 void Matcher::fail(std::string_view message) const {
-  spend(800 * static_cast<uint64_t>(depth_));  // for unwinding
+  spend(800 * static_cast<uint64_t>(depth_));  // Charges for unwinding the C++ stack.
   raise_text(state_, message);
 }
 

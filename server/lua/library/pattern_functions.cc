@@ -63,7 +63,7 @@ int search_subject(lua_State* state, bool with_range) {
 int string_find(lua_State* state) { return search_subject(state, true); }
 int string_match(lua_State* state) { return search_subject(state, false); }
 
-// The upvalues are the subject, the pattern and where to go on.
+// The upvalues are the subject, the pattern and where to continue.
 int next_match(lua_State* state) {
   const std::string_view subject = text_at(state, lua_upvalueindex(1));
   Matcher matcher(state, subject, as_pattern(text_at(state, lua_upvalueindex(2))));

@@ -1,11 +1,13 @@
-// pcall, xpcall and coroutines: all that catches errors. None of it catches the end of the run.
+// pcall, xpcall and coroutines, which are the functions that catch Lua errors. None of them can catch the halt of a run
+// (meter.h).
 #include "server/lua/library/libraries.h"
 
 namespace cairn::server::lua {
 namespace {
-constexpr uint64_t kStepsPerResume = 2 * kInstructionsPerHook;  // what the hook misses on either side
+// Covers the instructions that the count hook misses in both coroutines.
+constexpr uint64_t kStepsPerResume = 2 * kInstructionsPerHook;
 
-// An exception takes about a microsecond for each frame of C that it passes. Any level of Lua may have some.
+// Charges for an error. Unwinding takes about a microsecond per C frame, and each Lua call level may have some.
 void spend_on_unwinding(lua_State* failed) {
   lua_Debug frame;
   int levels = 4;
@@ -23,7 +25,7 @@ int before_unwinding(lua_State* state) {
   return 1;
 }
 
-// The stack has a handler, a function and its arguments. Afterwards: whether it succeeded, and the results.
+// Expects a handler, a function and its arguments on the stack. Leaves a success flag and the results there.
 bool call_protected(lua_State* state) {
   spend(3 * kStepsPerCall + static_cast<uint64_t>(lua_gettop(state)));
   const int status = lua_pcall(state, lua_gettop(state) - 2, LUA_MULTRET, 1);
@@ -80,7 +82,7 @@ bool resume_with(lua_State* state, lua_State* coroutine, int first) {
   count_instructions_of(coroutine);
   const int status = lua_resume(coroutine, arguments);
   count_instructions_of(state);
-  if (status < 0) lua_pop(coroutine, 1);  // not a value: whatever lay there before
+  if (status < 0) lua_pop(coroutine, 1);  // After a C++ exception, the top slot is a leftover and no error value.
   pass_on_halt(status);
   const bool succeeded = status == 0 || status == LUA_YIELD;
   const int results = succeeded ? lua_gettop(coroutine) : 1;

@@ -23,14 +23,14 @@ void push_redis_error(lua_State* state, std::string_view message) {
   push_error_table(state, Text("ERR ").append(message));
 }
 
-// The arguments as a command. Returns the error, or nothing.
+// Converts the Lua arguments to the words of a command. Returns an error text, which is empty on success.
 std::string_view read_command(lua_State* state, std::vector<std::string_view>& argv) {
   const int count = lua_gettop(state);
   spend(kStepsPerCommand + 4 * static_cast<uint64_t>(count));
   if (count == 0) return "Please specify at least one argument for this redis lib call";
   argv.clear();
   for (int i = 1; i <= count; ++i) {
-    if (lua_type(state, i) == LUA_TNUMBER) {  // Lua's own 14 digits would lose some of it
+    if (lua_type(state, i) == LUA_TNUMBER) {  // Lua's own conversion keeps only 14 digits.
       push_text(state, Digits(lua_tonumber(state, i), 17).view());
       lua_replace(state, i);
     }
@@ -40,7 +40,7 @@ std::string_view read_command(lua_State* state, std::vector<std::string_view>& a
   return {};
 }
 
-// Pushes the reply. False: it is an error.
+// Runs the command and pushes its reply. Returns false if that is an error.
 bool call_host(lua_State* state) {
   auto& [argv, reply] = command_buffers;
   if (const std::string_view error = read_command(state, argv); !error.empty()) {
@@ -86,7 +86,7 @@ int redis_sha1hex(lua_State* state) {
   return 1;
 }
 
-// False: an error was pushed, which the function returns and does not raise.
+// Returns false after pushing an error, which the caller returns to the script instead of raising it.
 bool has_one_string(lua_State* state) {
   spend(kStepsPerCall);
   if (lua_gettop(state) == 1 && lua_type(state, 1) == LUA_TSTRING) return true;
@@ -120,7 +120,7 @@ int redis_log(lua_State* state) {
     spend(kStepsPerElement);
     if (lua_isstring(state, i)) line.append(i > 2 ? " " : "").append(text_at(state, i));
   }
-  // Every thread loads a library for itself, and again when it has forgotten it.
+  // A library is loaded by every thread, and again after cache eviction, so logging then would repeat lines.
   if (!run_state.loading) meter.host->log(static_cast<int>(level), line);
   return 0;
 }

@@ -17,7 +17,7 @@ std::string string_or_raise(lua_State* state, int index, std::string_view error)
   return text;
 }
 
-// Of the table at the top.
+// Reads the flag names in the table at the top of the Lua stack.
 uint8_t read_function_flags(lua_State* state) {
   if (!lua_istable(state, -1)) {
     raise_redis_error(state, "flags argument to redis.register_function must be a table representing function flags");

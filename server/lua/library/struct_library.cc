@@ -13,15 +13,15 @@ constexpr size_t kIntegerBytesMax = 32;
 
 struct Field {
   char option;
-  size_t bytes;    // 0 for 's' and "c0", whose data decide
-  size_t padding;  // in front of it
+  size_t bytes;    // 0 for 's' and "c0", whose size depends on the data.
+  size_t padding;  // The alignment bytes before the field.
 
   bool is_integer() const { return std::string_view("bBhHlLTiI").contains(option); }
   bool is_float() const { return option == 'f' || option == 'd'; }
   bool is_text() const { return option == 'c' || option == 's'; }
 };
 
-// Reads the first argument.
+// Parses the format string, which is the first Lua argument.
 class Format {
  public:
   explicit Format(lua_State* state) : state_(state), rest_(check_text(state, 1)) { spend(kStepsPerCall); }
@@ -39,7 +39,7 @@ class Format {
     return Field{option, bytes, (unit - (offset & (unit - 1))) & (unit - 1)};
   }
 
-  // For an option that stands for no data.
+  // Applies a format option that describes no field, such as the byte order.
   void apply(char option) {
     if (option == '<' || option == '>') {
       big_endian_ = option == '>';

@@ -1,4 +1,5 @@
-// A table with 31 entries can have a length of 2^30, so every loop here spends as it goes.
+// Lua's `table` library. A table with 31 entries can have a length of 2^30, so every loop here charges steps as it
+// runs.
 #include <algorithm>
 #include <bit>
 

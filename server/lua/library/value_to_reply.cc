@@ -6,7 +6,7 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr size_t kFramingBytesMax = 64;  // around one value
+constexpr size_t kFramingBytesMax = 64;  // The most RESP framing that one value needs.
 
 // Tables may hold the same value many times, so a reply can be far larger than the memory of the run.
 void charge_reply_bytes(RespWriter& out, size_t bytes) {
@@ -39,7 +39,7 @@ void write_bulk(RespWriter& out, std::string_view text) {
   out.bulk(text);
 }
 
-// A type that only RESP3 has.
+// Writes a number of a type that only RESP3 has.
 void write_number_line(RespWriter& out, std::string_view type, std::string_view text) {
   out.proto() == 3 ? write_line(out, type, text) : write_bulk(out, on_one_line(text));
 }
@@ -59,7 +59,7 @@ bool write_verbatim(lua_State* state, int table, RespWriter& out) {
 
 void write_value(lua_State* state, RespWriter& out, int depth);
 
-// Of the table at the top.
+// Writes the keys, and optionally the values, of the table at the top of the Lua stack.
 void write_entries(lua_State* state, RespWriter& out, bool with_values, int depth) {
   const int table = lua_gettop(state);
   look_through(state, table);
@@ -73,7 +73,7 @@ void write_entries(lua_State* state, RespWriter& out, bool with_values, int dept
   }
 }
 
-// Up to the first nil.
+// Writes the table's array elements up to the first nil.
 void write_elements(lua_State* state, int table, RespWriter& out, int depth) {
   int count = 0;
   for (lua_rawgeti(state, table, 1); !lua_isnil(state, -1); lua_rawgeti(state, table, ++count + 1)) {

@@ -18,7 +18,7 @@ constexpr size_t kBlockDepthMax = 256;  // Lua's parser gives up at 200
 class Survey {
  public:
   explicit Survey(std::string_view text) : text_(text) {
-    // Behind a blank, the first byte of bytecode is one more unexpected symbol.
+    // A leading space keeps Lua from loading bytecode, which becomes a syntax error.
     if (text.starts_with(LUA_SIGNATURE[0])) rewritten_ = " ";
     while (at_ < text_.size() && steps_ <= kCompileStepsMax) read_token();
     if (!rewritten_.empty()) rewritten_.append(text_.substr(copied_));
@@ -30,7 +30,7 @@ class Survey {
  private:
   struct Block {
     uint64_t jumps = 0;
-    uint64_t functions = 0;  // around it
+    uint64_t functions = 0;  // The number of enclosing functions.
   };
 
   char peek(size_t ahead) const { return at_ + ahead < text_.size() ? text_[at_ + ahead] : '\0'; }
@@ -70,7 +70,7 @@ class Survey {
     } else if (word == "end") {
       if (blocks_.size() > 1) blocks_.pop_back();
     } else if (word == "local") {
-      block.jumps = std::min(block.jumps, elseifs_);  // no expression goes on across a statement
+      block.jumps = std::min(block.jumps, elseifs_);  // no expression continues across a statement
     } else if (block.functions > 3) {
       steps_ += 50 * block.functions;  // a name is looked for among the locals of every function around it
     }
@@ -113,7 +113,7 @@ class Survey {
   uint64_t elseifs_ = 0;
   std::vector<Block> blocks_{1};
   Text rewritten_;
-  size_t copied_ = 0;  // bytes of text_ that rewritten_ stands for
+  size_t copied_ = 0;  // This many bytes of `text_` have been copied into `rewritten_`.
 };
 
 bool refuse_as_too_complex(lua_State* state) {
@@ -130,15 +130,16 @@ bool compile(lua_State* state, std::string_view text, const char* chunk_name) {
   if (reading_steps + survey.steps() > kCompileStepsMax) return refuse_as_too_complex(state);
   spend(survey.steps());
 
-  const uint64_t free_steps = std::exchange(meter.allocation_steps_free, UINT64_MAX);  // paid above
+  const uint64_t free_steps = std::exchange(meter.allocation_steps_free, UINT64_MAX);  // Compiling was charged above.
   // The parser does not keep the collector away from the name of the chunk (CVE-2025-49844).
   lua_gc(state, LUA_GCSTOP, 0);
   const int status = luaL_loadbuffer(state, survey.text().data(), survey.text().size(), chunk_name);
   lua_gc(state, LUA_GCRESTART, 0);
   meter.allocation_steps_free = free_steps;
-  if (status < 0) lua_pop(state, 1);  // not a value: whatever lay there before
+  if (status < 0) lua_pop(state, 1);  // After a C++ exception, the top slot is a leftover and no error value.
   pass_on_halt(status);
-  if (status != 0) spend(10 * kStepsPerChunk + std::min<uint64_t>(20 * survey.steps(), 200'000));  // for unwinding
+  // A syntax error is also charged for unwinding the parser's stack.
+  if (status != 0) spend(10 * kStepsPerChunk + std::min<uint64_t>(20 * survey.steps(), 200'000));
   return status == 0;
 }
 

@@ -55,9 +55,9 @@ class Host {
 };
 
 enum class Outcome : uint8_t {
-  kReplied,  // with the result or with the script's error
+  kReplied,  // The script's result or its error was written.
   kRefused,  // the run needed too much memory, or its reply is too long: an error was written that says so
-  kStopped,  // by the host; nothing was written
+  kStopped,  // The host has stopped the run, and nothing was written.
 };
 Outcome run(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply);
 

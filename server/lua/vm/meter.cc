@@ -8,7 +8,7 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr uint64_t kStepsPerAllocation = 30;  // with the collector's work and the freeing
+constexpr uint64_t kStepsPerAllocation = 30;  // Includes the cost of collecting and freeing the block.
 // Lua allocates no string that it still has, and no stack that is large already. So what a run allocates depends a
 // little on earlier runs. With this allowance the steps of a small run do not.
 constexpr uint64_t kAllocationStepsFree = 20'000;
@@ -45,7 +45,7 @@ void admit_allocation(size_t growth_bytes, size_t new_bytes) {
   const uint64_t free_steps = std::min(steps, meter.allocation_steps_free);
   meter.allocation_steps_free -= free_steps;
   meter.steps_pending += steps - free_steps;
-  // Small debts wait for the hook, where a stop does not cost the state.
+  // Small amounts are left for the count hook to report, because halting inside an allocation ruins the Lua state.
   if (meter.steps_pending >= 16 * kStepsPerReport) report_steps();
   meter.halted_in_allocation = false;
 }

@@ -23,12 +23,12 @@ struct Meter {
   uint64_t steps_reported = 0;
   uint64_t steps_pending = 0;
   uint64_t allocation_steps_free = 0;
-  size_t used_bytes = 0;  // by this thread's Lua state, garbage included, and by every Text
+  size_t used_bytes = 0;  // The memory of this thread's Lua state, including garbage, and of every Text.
   size_t limit_bytes = 0;
   size_t collect_at_bytes = 0;
   size_t granted_bytes = 0;  // The host is asked again when `used_bytes` exceeds this.
   Halt halt = Halt::kNone;
-  bool halted_in_allocation = false;  // Lua was in the middle of something, so its state is not used again
+  bool halted_in_allocation = false;  // The Lua state may be inconsistent then, and is not used again.
 };
 inline constinit thread_local Meter meter;
 

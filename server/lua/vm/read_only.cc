@@ -13,7 +13,7 @@ int refuse_name(lua_State* state) {
   return luaL_error(state, "Script attempted to access nonexistent global variable '%s'", lua_tostring(state, 2));
 }
 
-// False: nothing was pushed.
+// Pushes the contents of the read-only table at `index`. For any other value it pushes nothing and returns false.
 bool push_contents(lua_State* state, int index) {
   if (!lua_istable(state, index) || !lua_getmetatable(state, index)) return false;
   lua_pop(state, 1);

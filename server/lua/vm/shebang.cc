@@ -11,12 +11,12 @@
 
 namespace cairn::server::lua {
 namespace {
-// By the number of the bit.
+// The index is the number of the flag's bit.
 constexpr std::array<std::string_view, 5> kFlagNames = {"no-writes", "allow-oom", "allow-stale", "no-cluster",
                                                         "allow-cross-slot-keys"};
 constexpr size_t kShebangBytesMax = 64u << 10;
 
-// Takes one character, or what a backslash makes of several, from the inside of quotes.
+// Consumes one character or one backslash escape inside a quoted word.
 char take_quoted(std::string_view& line, char quote) {
   char c = line[0];
   size_t length = 1;
@@ -52,7 +52,7 @@ std::vector<std::string> shebang_words(std::string_view line) {
   }
 }
 
-// Editors put it in front of UTF-8.
+// Some editors put a byte order mark at the start of UTF-8 files.
 std::string_view without_byte_order_mark(std::string_view text) {
   return text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
 }

@@ -17,7 +17,7 @@
 namespace cairn::server {
 namespace {
 
-// False: an error was written.
+// Returns false after answering an error.
 bool log_in(const ConnectionCall& call, std::string_view user, std::string_view password) {
   const std::shared_ptr<const acl::User> before = call.client.login.user;
   if (!guard_of(call.client, call.sink).log_in(user, password)) {
@@ -138,7 +138,7 @@ void select(const ConnectionCall& call) {
   call.reply.ok();
 }
 
-// Where there is only one database.
+// Answers SWAPDB in a keyspace that has only one database.
 void swapdb(const ConnectionCall& call) {
   if (!call.sink.whole()) return call.reply.error("ERR SWAPDB is not allowed in cluster mode");
   uint8_t first = 0, second = 0;
@@ -188,7 +188,7 @@ void answer_consistency(const ConnectionCall& call) {
   call.reply.ok();
 }
 
-// One that is right never comes here: the session runs its command.
+// Only an invalid CAIRN.WITH gets here. For a valid one, the session runs the command that follows it.
 void refuse_with(const ConnectionCall& call) {
   if (!parse_consistency(call.argv[1])) return call.reply.error(kUnknownLevel);
   call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");

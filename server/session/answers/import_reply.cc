@@ -1,4 +1,4 @@
-// The forms of CAIRN.IMPORT that say which keyspace follows which import.
+// The subcommands of CAIRN.IMPORT that list and change which keyspace is assigned to which import.
 #include <algorithm>
 
 #include "consensus/protocol.h"

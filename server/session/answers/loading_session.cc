@@ -10,20 +10,21 @@
 namespace cairn::server {
 namespace {
 
-// Stands for a command that is refused, so that it is answered in its order and as the connection wants.
+// A placeholder for a command that gets LOADING. It passes through the session, so that the error keeps its position
+// and obeys the connection's reply settings.
 constexpr std::string_view kAnyCommand = "*2\r\n$3\r\nGET\r\n$1\r\nx\r\n";
 
 bool answers_while_loading(const Invocation& command) {
   return (command.flags() & kLoading) != 0 && ((command.spec->flags | command.flags()) & kNeedsNode) == 0;
 }
 
-// A client that connects again asks for these at once, and few try again after an error. A node that loads knows
-// neither its keyspaces nor its functions, so it cannot accept a command that names one.
+// Whether the command is held until loading ends. Reconnecting clients send such commands at once, and few retry after
+// an error. A loading node cannot answer them, because it knows neither its keyspaces nor its functions.
 bool waits_for_the_node(Argv argv, const ClientState& client) {
   const Invocation command = look_up(argv);
   if (command.spec == nullptr) return false;
   if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
-  // The rules would judge the stand-in.
+  // The ACL rules would be checked against the placeholder, and not against the real command.
   if (client.login.restricted && command.known() && !answers_while_loading(command)) return true;
   return (client.transaction.open() && command.spec->form == CommandForm::kFunction) ||
          (command.flags() & kListens) != 0;
@@ -67,11 +68,11 @@ void LoadingSession::on_input(std::string_view bytes) {
     const RequestParser::Step step = parser_.next(input_);
     if (step.status == ParseStatus::kNeedMore && step.consumed == 0) break;
     if (step.status == ParseStatus::kProtocolError) {
-      pass_on(input_);  // which says so, and wants to close
+      pass_on(input_);  // The session answers the protocol error, and asks to close.
       break;
     }
     if (step.status == ParseStatus::kTooLarge || step.status == ParseStatus::kValueTooLarge) {
-      waits_ = true;  // what is left of it is skipped by whoever says so
+      waits_ = true;  // The session that takes over reports the error, and skips the rest of the command.
       break;
     }
     waits_ = step.status == ParseStatus::kCommand && session_.login().authenticated() &&

@@ -79,7 +79,7 @@ class LoadingSession {
     std::string output;      // Replies that are not sent yet.
   };
   Rest take();
-  // The connection goes on in `next`, a new session of the node.
+  // The connection continues in `next`, a new session of the node.
   static void go_on(Rest rest, Session& next);
 
  private:

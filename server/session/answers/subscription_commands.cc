@@ -1,4 +1,4 @@
-// SUBSCRIBE and its kin, PUBSUB and MONITOR.
+// SUBSCRIBE and related commands, PUBSUB and MONITOR.
 #include <functional>
 
 #include "base/ascii.h"
@@ -22,7 +22,7 @@ void confirm(const ConnectionCall& call, Topic topic, std::optional<std::string_
   reply.integer(static_cast<int64_t>(topic == Topic::kShardChannel ? sharded : plain));
 }
 
-// Who has the confirmation gets every later message, on whichever node it is published.
+// Once a client has the confirmation, it gets every later message, on whichever node that is published.
 template <Topic kTopic>
 void subscribe(const ConnectionCall& call) {
   std::string text;

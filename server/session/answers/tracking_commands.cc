@@ -92,7 +92,7 @@ void confirm_tracking(const ConnectionCall& call) {
   if (call.late == nullptr) return confirm([&](std::string_view reply) { call.reply.raw(reply); });
   call.late->start = [&hub = call.hub, confirm](ReplyDone done) {
     hub.peers->when_heard([&hub, confirm, done = std::move(done)] {
-      hub.listeners.deliver();  // what the other nodes have answered
+      hub.listeners.deliver();  // Delivers the notices with which the other nodes have answered.
       confirm(done);
     });
   };

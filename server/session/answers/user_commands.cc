@@ -23,7 +23,7 @@ void write_bulks(const acl::Words& words, RespWriter& reply) {
   for (const std::string& word : words) reply.bulk(word);
 }
 
-// Redis 7.0 has no databases, so they show only where they restrict.
+// The ACLs of Redis 7.0 have no database rules, so that field appears only if it restricts the user.
 void write_rights(const acl::Selector& selector, size_t other_fields, RespWriter& reply) {
   if (other_fields == 0) reply.map(selector.databases() ? 4 : 3);
   write_bulks({"commands", acl::joined(selector.commands().words()), "keys", acl::joined(selector.key_words()),

@@ -58,7 +58,8 @@ std::optional<KeyPlace> KeyLocator::of_any_keys(const CommandSpec& spec, Argv ar
                                                        : std::nullopt;
 }
 
-// The leader would most likely send it back. As transactions from the start, those of a pipeline run as one group.
+// Whether the command sets a field of a global index. The leader would most likely return it to be run as a transaction
+// across ranges. Starting it as one lets the writes of a pipeline run as one group.
 bool KeyLocator::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
   const Argv fields = fields_set_by(spec, argv);
   return !fields.empty() && std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
@@ -89,7 +90,7 @@ bool KeyLocator::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace 
   return found;
 }
 
-// The start chooses. If it is open, the end may name a tag of a compound keyspace.
+// The start bound selects the keyspace. If it is open, the end may name a tag of a compound keyspace.
 KeyspaceId KeyLocator::of_bounds(std::string_view start, std::string_view end) const {
   const KeyspaceId by_start = of(start).keyspace, by_end = of(end).keyspace;
   return is_open_start(start) && !is_ordered(by_start) && is_compound(by_end) ? by_end : by_start;
@@ -99,13 +100,14 @@ bool KeyLocator::joins_ranges(KeyspaceId keyspace) const {
   return sink_.runs_across_ranges() && !is_whole(keyspace) && !consensus::is_convergent(keyspace);
 }
 
-// Only the origin of a transaction can keep a global index.
+// A keyspace with a synchronous global index never counts, because only a transaction's coordinator can update such an
+// index.
 bool KeyLocator::has_sole_range(KeyspaceId keyspace) const {
   return sink_.has_sole_range(keyspace) && joins_ranges(keyspace) &&
          std::ranges::count(choices_.published, keyspace, &KeyspaceChoices::Published::keyspace) == 0;
 }
 
-// The range refuses those keys of a pattern that a longer prefix takes away.
+// If a longer prefix rule sends some keys of a pattern elsewhere, the range refuses those keys.
 bool KeyLocator::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
   return std::ranges::all_of(pattern_heads(spec, argv),
                              [&](std::string_view head) { return of(head).keyspace == keyspace; });

@@ -27,7 +27,7 @@ class ReplyLatencies {
   }
 
  private:
-  // Only so many arrivals are remembered. An older command may be charged with too much time.
+  // Only this many arrivals are remembered. An older command may be charged with too much time.
   static constexpr size_t kArrivals = 32;
   struct Reply {
     Instant arrived = 0;

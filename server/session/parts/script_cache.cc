@@ -22,7 +22,7 @@ Result<const ScriptCache::Script*> ScriptCache::add(std::string_view text, bool 
   return move_to_front(own.scripts.begin(), loaded);
 }
 
-// The script moves to the front of that kind, and pushes out what is too much there.
+// Moves the script to the front of the LRU list that `loaded` selects, and evicts scripts above that list's limits.
 const ScriptCache::Script* ScriptCache::move_to_front(Place script, bool loaded) {
   Kind& from = kind(std::exchange(script->loaded, loaded));
   Kind& to = kind(loaded);

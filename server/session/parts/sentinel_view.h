@@ -49,7 +49,7 @@ struct SentinelView {
   // that it does not move ahead of a rolling restart. Without one, this node is succeeded by the next id, so that the
   // clients of different nodes go to different places.
   const SentinelNode* best_candidate() const;
-  // The node that clients should use. Like Redis Sentinel, a node goes on naming a failed shared master until the
+  // The node that clients should use. Like Redis Sentinel, a node continues naming a failed shared master until the
   // failover, because clients take every other answer for one. Null: the client should ask another sentinel.
   const SentinelNode* master() const;
 };

@@ -5,8 +5,8 @@
 namespace cairn::server {
 namespace {
 
-// Only names: of users, of parameters, of libraries and of databases. A refused command may have a secret in their
-// place.
+// Returns what the audit log shows of the arguments: only names of users, parameters, libraries and databases. A
+// refused command may have a secret in the place of a name.
 std::string audited_object(const Invocation& command, bool refused) {
   std::string object(command.spec->name);
   if (command.subcommand != nullptr) object.append(" ").append(command.subcommand->name);

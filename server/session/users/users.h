@@ -33,7 +33,7 @@ class UserStore {
     kCurrent,  // The table has every change that was acknowledged.
     // The node is asking the system range. SessionHub::resume_postponed() is called when that is over.
     kAsking,
-    kStale,  // The system range does not answer, and the node goes on with its table.
+    kStale,  // The system range does not answer, and the node continues with its table.
     // The system range does not answer, and another node has a newer table or acl.max_staleness is over.
     kOutdated,
   };

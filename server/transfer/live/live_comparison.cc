@@ -8,10 +8,11 @@
 
 namespace cairn::server::transfer {
 namespace {
-// A key differs if it did so at each of these looks, and the source has not changed it around the last few.
+// A key is reported only if it differs in every recheck, and the source has not changed it during the last few.
 constexpr int kFurtherLooks = 5, kQuietLooks = 3;
 
-// An import is a replica without a port, and acknowledges what the cluster has.
+// Waits for running imports to catch up. The source lists an import as a replica without a port, whose offset is what
+// the cluster has applied.
 Result<void> await_imports(const LiveJob& job) {
   CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(job.source, job.source.address));
   const Instant deadline = job.clock.now() + job.source.patience_s * kSecond;
@@ -96,7 +97,7 @@ class LiveComparison {
   const LiveJob& job_;
   LiveVerdict verdict_;
   Comparison::Differing differing_;
-  std::map<uint64_t, uint64_t> of_source_;  // the source's database for each of the cluster
+  std::map<uint64_t, uint64_t> of_source_;  // Maps each database of the cluster to that of the source.
 };
 }  // namespace
 

@@ -18,7 +18,8 @@ namespace {
 constexpr uint64_t kRoundBytes = 4U << 20;
 constexpr useconds_t kIdleUs = 2000;
 
-// Errors with kNotFound ask for a new full copy. Other parts have that code for other reasons.
+// kNotFound makes the import start over with a full copy. This changes the code of errors that use it for other
+// reasons.
 Result<void> suppress_full_resync(Result<void> done) {
   if (!done && done.error().code == ErrorCode::kNotFound) done.error().code = ErrorCode::kUnsupported;
   return done;
@@ -31,7 +32,7 @@ bool flushes_slots(const Command& command) {
   return is(0, "TRIMSLOTS") || is(0, "SFLUSH") || (is(0, "CLUSTER") && is(1, "FLUSHSLOT"));
 }
 
-// One master's way from its spool into the cluster.
+// Applies the spool of one source master to the cluster.
 class ShardFeed final : private Sink {
  public:
   ShardFeed(const LiveJob& job, ImportProgress& following, const SourceShard& shard, ReplicationSpool& spool)
@@ -122,7 +123,7 @@ class ShardFeed final : private Sink {
   ImportProgress& following_;
   const bool whole_source_;
   ReplicationSpool& spool_;
-  LeftOutKeys left_out_;  // These are the keys that are left out behind the commands that were sent.
+  LeftOutKeys left_out_;  // The keys that are left out, as of the last command sent.
   size_t reasons_told_ = 0;
   ImportSurvey survey_;
   Replay replay_;
@@ -146,7 +147,7 @@ class LiveImport {
       CAIRN_TRY(spools_.emplace_back(), ReplicationSpool::open(fmt::format("{}/shard-{}", job_.spool, i)));
     }
     CAIRN_TRY(ImportProgress following, ImportProgress::open(job_.target, name()));
-    CAIRN_TRY_VOID(following.flush({}, 1));  // if it was interrupted while it began again
+    CAIRN_TRY_VOID(following.flush({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == spool_run_id(following, i);
@@ -173,7 +174,7 @@ class LiveImport {
   }
 
  private:
-  // Only who has the spool can go on with an import.
+  // The name is tied to the spool, because an import can be resumed only with its spool.
   std::string name() const {
     const std::string run = spools_[0]->state().run;
     std::random_device chance;
@@ -188,7 +189,7 @@ class LiveImport {
     return major != 0 ? std::to_string(major) : "";
   }
 
-  // Before the source has the work of a full copy.
+  // Checks the target databases early, before the source spends work on a full copy.
   Result<void> check_databases(ImportProgress& following) const {
     CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
     CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
@@ -197,7 +198,7 @@ class LiveImport {
     return {};
   }
 
-  // With all that the positions depend on.
+  // The id includes every setting on which the numbering of the writes depends.
   std::string spool_run_id(const ImportProgress& following, size_t shard) const {
     std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
     const TargetFacts &limits = job_.facts, usual;
@@ -266,7 +267,7 @@ class LiveImport {
     return check_switch();
   }
 
-  // Learns who the masters are now. kInUse: a slot has another shard.
+  // Refreshes the masters of the source. Fails with kInUse if a slot has moved to another shard.
   Result<void> look_at_slots() {
     Result<std::vector<SourceShard>> present = Error{};
     for (const SourceShard& shard : shards_) {
@@ -311,7 +312,7 @@ class LiveImport {
     return !last_offsets_.empty();
   }
 
-  // The offsets must be those of the history that was followed, and the pause must have lasted.
+  // Checks that the switch-over is safe: the source has the same replication id, and its writes have stayed paused.
   Result<void> check_switch() {
     CAIRN_TRY_VOID(look_at_slots());
     for (size_t i = 0; i < shards_.size(); ++i) {
@@ -327,11 +328,11 @@ class LiveImport {
   const std::optional<uint64_t> pause_s_;
   SourcePause& pause_;
   const std::function<void(Lag)>& show_;
-  LeftOutKeys left_out_;  // It has those of all shards, once they have caught up.
+  LeftOutKeys left_out_;  // The left-out keys of all shards, once they have caught up.
   std::vector<SourceShard> shards_;
   std::string version_;
   std::vector<std::unique_ptr<ReplicationSpool>> spools_;  // by shard
-  std::vector<uint64_t> last_offsets_;                     // the same, once the writes are paused
+  std::vector<uint64_t> last_offsets_;                     // The final offset of each shard, once writes are paused.
   Instant pause_ends_ = kNever;
 };
 }  // namespace

@@ -18,13 +18,13 @@ struct LiveJob {
 
 // How far the cluster is behind its source.
 struct Lag {
-  uint64_t bytes = 0;  // So many bytes have come from the source, and are not applied yet.
+  uint64_t bytes = 0;  // This many bytes have come from the source, and are not applied yet.
   Duration time = 0;   // The age of the oldest byte that is not applied yet.
   bool connected = true;
 };
 
 // Copies the source, and then follows its writes. Without `pause_s` it ends only with an error. With `pause_s` it
-// catches up, pauses the source's writes for so many seconds, applies the rest, and ends the import. A `pause_s` of 0
+// catches up, pauses the source's writes for this many seconds, applies the rest, and ends the import. A `pause_s` of 0
 // means that the operator has stopped the writes. Returns the keys that were left out.
 Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
                                 const std::function<void(Lag)>& show);

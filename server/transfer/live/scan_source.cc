@@ -17,7 +17,7 @@ namespace cairn::server::transfer {
 namespace {
 constexpr size_t kKeysAtOnce = 500;
 
-// A payload of DUMP is what an RDB file has for that key, but for the name.
+// Writes the source's keys as an RDB file. A DUMP payload has the same encoding as an RDB record without the key name.
 class SourceScan {
  public:
   SourceScan(const std::string& path, const Clock& clock, const std::vector<KeyName>* only)
@@ -118,7 +118,7 @@ class SourceScan {
       ReplyHead value, expiry;
       (void)read_reply_head(dump, value);
       (void)read_reply_head(time, expiry);
-      if (value.text.empty() || expiry.number == -2) continue;  // It has gone.
+      if (value.text.empty() || expiry.number == -2) continue;  // The key was deleted meanwhile.
       CAIRN_TRY(const std::string_view body, body_of(value.text));
       const uint64_t ms =
           expiry.number < 0 ? 0 : static_cast<uint64_t>(expiry.number) + (exact_ ? 0 : clock_.wall_ms());
@@ -166,7 +166,7 @@ Result<Scanned> scan_source(const SourceAccess& access, const std::string& direc
   std::string name = directory + "/scan-XXXXXX";
   const int fd = ::mkstemp(name.data());
   if (fd < 0) return file_error(name);
-  ::unlink(name.c_str());  // so that nothing stays, however the process ends
+  ::unlink(name.c_str());  // Unlinked at once, so that no file is left however the process ends.
   ::rmdir(directory.c_str());
   Result<Scanned> scanned = scan_into(fmt::format("/proc/self/fd/{}", fd), access, clock, only);
   ::close(fd);

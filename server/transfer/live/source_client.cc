@@ -102,7 +102,7 @@ Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std
     for (size_t length = 0, i = 2; i < parts && reply_length(rest, length) == ReplyState::kComplete; ++i) {
       const auto node = leaves_of(std::exchange(rest, rest.substr(length)).substr(0, length));
       if (!node || node->size() < 2) continue;
-      const std::string& host = node->front();  // empty: that of the asked node
+      const std::string& host = node->front();  // An empty host means that of the node that was asked.
       run.addresses.push_back(fmt::format(fmt::runtime(host.contains(':') ? "[{}]:{}" : "{}:{}"),
                                           host.empty() ? address.substr(0, address.rfind(':')) : host, (*node)[1]));
     }

@@ -58,7 +58,8 @@ Result<void> SourceReplicationLink::greet(SourceClient& client) {
   return spool_.end_copy(history, offset);
 }
 
-// It has a length in front, or ends with a mark. Commands follow a mark only after an acknowledgement.
+// Receives the RDB file, which either has its length in front or ends with a marker. After a marker, the source sends
+// commands only once it has an acknowledgement.
 Result<void> SourceReplicationLink::receive_copy(SourceClient& client) {
   CAIRN_TRY(const std::string head, client.line());
   const std::string mark = head.starts_with("$EOF:") ? head.substr(5) : "";
@@ -74,7 +75,7 @@ Result<void> SourceReplicationLink::receive_copy(SourceClient& client) {
   }
 }
 
-// It acknowledges what the cluster has. So the source's INFO and WAIT tell the truth.
+// Acknowledges only what the cluster has applied, so that INFO and WAIT on the source show the import's real progress.
 Result<void> SourceReplicationLink::receive_commands(SourceClient& client) {
   connected_ = true;
   for (Instant next = 0;;) {

@@ -127,7 +127,8 @@ Result<std::string> ImportProgress::change_index(uint64_t database, std::span<co
   return target_->call(database, std::move(Request().add({"CAIRN.IMPORT", "INDEX", id_}, words)));
 }
 
-// Under another id the rows of the slots count as empty, and commands that are still on their way are refused.
+// Changes the import's id. That invalidates the stored position of every slot, and commands still in flight are
+// refused.
 Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
   std::string id = fmt::format("{}@{}", run, passed);
   CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
@@ -137,7 +138,7 @@ Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
   return {};
 }
 
-// A flush takes the rows of the slots along. So the id says how far the import is.
+// A flush also deletes the stored positions of the slots, so the progress is recorded in the import's id instead.
 Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t position) {
   if (has_passed(position)) return {};
   CAIRN_TRY_VOID(rename(run_, position - 1));

@@ -88,7 +88,8 @@ class Omission {
     return {"DEL", words_[1]};
   }
 
-  bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }  // They make a string of it.
+  // These commands overwrite a key of any type with a string.
+  bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }
 
   // The source would have refused a command for hashes on an array. So the array has gone with its last element.
   void forget_vanished_foreign_keys() {
@@ -109,7 +110,7 @@ class Omission {
                                [&](std::string_view head) { return left_out_.has_key_with_prefix(database_, head); });
   }
 
-  // The command deletes or replaces every key of it that is left out.
+  // Handles a command that deletes or replaces all of its left-out keys, and so can be sent to the cluster.
   Words pass_on() {
     for (const KeyUse& use : uses_) {
       if (!is_left_out(use.key)) continue;

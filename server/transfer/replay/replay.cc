@@ -21,7 +21,7 @@ Result<void> Replay::send(uint64_t database, std::string_view key, uint64_t posi
   return following_.apply(place_of(database), {position, slot}, words, std::move(what));
 }
 
-// A key that is due is written too: a later command may change its expiry.
+// An expired key is written too, because a later command may change its expiry.
 Result<void> Replay::take(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.database_of(key) == nullptr) return {};
@@ -54,7 +54,8 @@ Result<void> Replay::take_definition(const Command& definition) {
   return target_.wait();
 }
 
-// Indexes have no slot. A repetition of a sequence of these commands ends where the first run did.
+// Index commands have no slot that could record their position. Replaying a sequence of them gives the same final
+// state.
 Result<void> Replay::change_index(const Command& command, uint64_t position) {
   if (following_.has_passed(position) || !plan_.takes_modules) return {};
   CAIRN_TRY(const std::string reply, following_.change_index(place_of(command.database), command.words));
@@ -126,7 +127,8 @@ Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words wor
     words = keeping_emptied_document(words);
   argv.assign(words.begin(), words.end());
   const CommandSpec& sent = *find_command(argv[0]);
-  // Only the slot of its first key notes the position. So nothing else is under way while it uses other slots.
+  // Only the slot of the first key records the position. So a command that also uses other slots runs with nothing else
+  // in flight.
   const std::string_view noting = first_key(sent, argv);
   bool alone = sent.place == CommandPlace::kScript || reads_by_pattern(sent);
   for_each_key(sent, argv,
@@ -150,7 +152,8 @@ Result<void> Replay::split(const Command& command, const ReplayAction& replay_ac
   return {};
 }
 
-// No command reaches two keyspaces. If the key is no longer as it was, its copy has been written, and is skipped.
+// Moves or copies a key between keyspaces, which no single command can do. If the key has changed since, an earlier run
+// has written the copy already, and the cluster skips this write.
 Result<void> Replay::carry(const Command& command, const ReplayAction& replay_action, uint64_t position,
                            const What& what) {
   const bool moves = replay_action.kind == ReplayAction::Kind::kMove;
@@ -183,7 +186,8 @@ Result<void> Replay::carry(const Command& command, const ReplayAction& replay_ac
                : Result<void>();
 }
 
-// These have no slot. They are written so that a repetition of their sequence ends where the first run did.
+// FUNCTION and SCRIPT commands have no slot that could record their position. They are sent in a form that is safe to
+// replay.
 Result<void> Replay::load_code(const Command& command) {
   std::vector<std::string> words = command.words;
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };

@@ -26,7 +26,7 @@ Result<Number> bench_number(const CliInput& input, std::string_view option, Numb
                fmt::format("{} takes a number from {} to {}, not '{}'", option, low, high, text)};
 }
 
-// Those of `all` that the option lists, in the order of `all`. Without the option: all.
+// Returns the items of `all` that the option lists, in the order of `all`. Without the option it returns every item.
 template <class Item, class NameOf>
 Result<std::vector<Item>> bench_choice(const CliInput& input, std::string_view option, std::span<const Item> all,
                                        NameOf name_of) {

@@ -13,7 +13,7 @@ namespace cairn::server {
 struct CompactionBenchPlan {
   std::vector<storage::Workload> workloads;
   std::vector<storage::StrategyKind> strategies;
-  uint64_t memtables = 0;  // The keys would fill so many memtables.
+  uint64_t memtables = 0;  // The keys would fill this many memtables.
 };
 
 std::vector<CliArgument> protocols_arguments();

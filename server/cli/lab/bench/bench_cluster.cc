@@ -13,11 +13,11 @@
 namespace cairn::server {
 namespace {
 
-constexpr unsigned kBenchPortsFrom = 10000, kBenchPorts = 18000;  // below those that the kernel gives to clients
+constexpr unsigned kBenchPortsFrom = 10000, kBenchPorts = 18000;  // These ports lie below the kernel's ephemeral range.
 constexpr unsigned kBenchStartsMax = 20;
 constexpr int kBenchCallSeconds = 10;
 
-// While it lives, signals that end a process wait.
+// Blocks the signals that end the process for as long as this object exists.
 class HeldSignals {
  public:
   HeldSignals() {
@@ -56,18 +56,19 @@ Result<void> BenchCluster::start(const BenchLayout& layout) {
   return restore();
 }
 
-// kInUse: other ports may do.
+// Fails with kInUse if a port is taken. The caller may then try other ports.
 Result<void> BenchCluster::start_nodes() {
   DemoOptions options;
   options.nodes = layout_.nodes;
   options.port = kBenchPortsFrom + std::random_device()() % kBenchPorts;
   options.sites = {"east", "west", "north"};
   options.ephemeral = true;
-  options.lab = layout_.cuts || layout_.delay_ms > 0;  // relays take processor time
+  // The fault-injecting proxies cost CPU time, so they run only if needed.
+  options.lab = layout_.cuts || layout_.delay_ms > 0;
   options.settings = {{"cluster.balance", "false"}, {"client.cluster_listen", "off"}};
   rig_.reset();
   {
-    const HeldSignals held;  // there is a directory before the rig takes the signals
+    const HeldSignals held;  // The directory is created before LabCluster handles signals, and must not be left behind.
     files_ = std::make_unique<DemoClusterDirectory>(std::move(options));
     CAIRN_TRY_VOID(files_->prepare());
     rig_ = std::make_unique<LabCluster>(*files_);
@@ -95,7 +96,7 @@ Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
   const auto exists = [&] {
     const HttpAnswer answer = rig_->ask(node, bench_call("POST", "/v1/keyspaces", body.dump()));
     last_answer_ = answer.body;
-    // An earlier call without an answer may have made it.
+    // An earlier request whose answer was lost may have created the keyspace already.
     return answer.status == 201 ||
            rig_->ask(node, bench_call("GET", fmt::format("/v1/keyspaces/{}", keyspace.name))).status == 200;
   };
@@ -149,7 +150,7 @@ Result<void> BenchCluster::wait_for(const std::function<bool()>& condition, std:
   return timeout_error(what);
 }
 
-// For questions that take time themselves, and while all nodes should run.
+// Repeats a check that itself takes time, such as an HTTP request. Use it only while all nodes should be running.
 Result<void> BenchCluster::poll(const std::function<bool()>& question, std::string_view what) {
   const Instant end = rig_->now() + kBenchPatience;
   while (!question()) {

@@ -26,7 +26,7 @@ namespace {
 
 constexpr int kExitBenchInterrupted = 130;
 
-// On standard error, which may be gone.
+// Prints to standard error, and tolerates that it is closed.
 void print_bench_message(const std::string& text) {
   (void)std::fputs(("cairnd bench: " + terminal_text(text) + "\n").c_str(), stderr);
 }
@@ -36,7 +36,7 @@ int refuse_bench(const Error& error) {
   return LabCluster::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
 }
 
-// Before minutes of work. It leaves the file as it is.
+// Checks that the output file is writable before the benchmark runs for minutes. The file stays unchanged.
 Result<void> check_out_file(const CliInput& input) {
   if (!input.has("--out")) return {};
   const std::filesystem::path file = input.text("--out");
@@ -76,7 +76,8 @@ BenchMachine this_machine() {
 void set_up_signals_for_cleanup() {
   (void)std::signal(SIGPIPE, SIG_IGN);
   const auto as_sigterm = [](int /*signal*/) { (void)std::raise(SIGTERM); };
-  if (std::signal(SIGHUP, as_sigterm) == SIG_IGN) (void)std::signal(SIGHUP, SIG_IGN);  // nohup
+  // Under nohup, SIGHUP stays ignored.
+  if (std::signal(SIGHUP, as_sigterm) == SIG_IGN) (void)std::signal(SIGHUP, SIG_IGN);
 }
 
 Result<BenchReport> bench_protocols(const CliInput& input) {

@@ -14,13 +14,14 @@ namespace {
 
 enum class BenchFault : uint8_t { kKill, kCut };
 
-// Before a fault and during it, the clients go on for a time and for a number of writes. So a slow machine makes both
-// longer, not emptier.
+// The phases before and during a fault each have a minimum duration and a minimum number of writes. So on a slow
+// machine they take longer, and still collect enough writes.
 constexpr Duration kBeforeFault = 600 * kMillisecond;  // a node votes for nobody in its first 400 ms
-constexpr Duration kFaultLasts = 1500 * kMillisecond;  // longer than a cut link keeps its connections
+// This is long enough for the connections over a cut link to be closed.
+constexpr Duration kFaultLasts = 1500 * kMillisecond;
 constexpr uint64_t kWritesBeforeFault = 3, kWritesDuringFault = 10;
 
-// One fault, from the first write before it until the audit behind it.
+// Runs one fault, from the first write before it to the check for lost writes after it.
 class FaultRound {
  public:
   FaultRound(BenchCluster& cluster, const BenchPlan& plan, BenchFault fault, unsigned number)
@@ -46,14 +47,14 @@ class FaultRound {
     return wait_for_replies("a read of all replicas");
   }
 
-  // `keyspace`: its place in the plan.
+  // `keyspace` is an index into the plan's keyspaces.
   HistoryCounts counts(size_t keyspace) const { return witnesses_[keyspace].history().counts(); }
   TakenWrites taken(size_t keyspace, FaultSide side) const {
     return witnesses_[keyspace].history().taken(side, struck_at_, ended_at_);
   }
 
  private:
-  // Kills take the nodes in turn. Cuts strike the first site, which has two nodes.
+  // Each kill hits the next node. A network partition always isolates the first site, which has two nodes.
   const RigNode& node(unsigned distance) const {
     return rig_.nodes()[((fault_ == BenchFault::kKill ? number_ : 0) + distance) % rig_.nodes().size()];
   }

@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 
-constexpr Duration kWitnessPause = 10 * kMillisecond;  // behind each write
+constexpr Duration kWitnessPause = 10 * kMillisecond;  // The pause after each write.
 
 FaultSide other_side(FaultSide side) { return side == FaultSide::kStruck ? FaultSide::kSpared : FaultSide::kStruck; }
 bool has_value(const ReplyHead& reply) { return reply.type == '$' && reply.number >= 0; }

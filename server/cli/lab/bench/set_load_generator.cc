@@ -33,7 +33,7 @@ void SetLoadGenerator::start(Duration time, double rate) {
   began_ = cluster_.rig().now();
   end_ = began_ + time;
   interval_ = rate > 0 ? static_cast<Duration>(kBenchClients * static_cast<double>(kSecond) / rate) : 0;
-  send(clients_.front(), began_);  // however short the time is
+  send(clients_.front(), began_);  // At least one SET is sent, however short the run is.
   clients_.front().due = began_;
   for (size_t i = 1; i < clients_.size(); ++i) {
     clients_[i].due = began_ + i * interval_ / clients_.size();
@@ -79,7 +79,7 @@ Result<SetFigures> SetLoadGenerator::finish() {
                      .errors = static_cast<double>(errors_),
                      .p50_ms = quantile_of(times_ms_, 0.5),
                      .p99_ms = quantile_of(times_ms_, 0.99)};
-  // Each client has its own time: behind slow links the last replies come long after the end.
+  // Each client's rate uses its own elapsed time, because over slow links the last replies come long after the end.
   for (const Client& client : clients_) {
     if (client.sets > 0)
       figures.per_second += 1000 * static_cast<double>(client.sets) / in_ms(client.last_reply - began_);

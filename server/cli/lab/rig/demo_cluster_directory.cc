@@ -40,10 +40,10 @@ void set_yaml(YAML::Node root, const std::string& key, const std::string& value)
   set_yaml(root[group], key.substr(dot + 1), value);
 }
 
-// Whether a node could listen there.
+// Whether a node could listen on the port.
 bool is_free(unsigned port) {
   const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return true;  // the nodes will tell
+  if (fd < 0) return true;  // If the port is taken, the node reports that when it starts.
   const int on = 1;
   ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   sockaddr_in address{};
@@ -230,7 +230,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
   return nodes_.back();
 }
 
-// The nodes inherit the environment: what it says holds for all of them.
+// The nodes inherit this process's environment, so its settings apply to all of them.
 Result<void> DemoClusterDirectory::read_node(unsigned i) {
   const auto loaded = config::load({file(i).string(), {}, process_environment()});
   if (!loaded) return demo_usage_error(loaded.error().message);

@@ -16,10 +16,10 @@ namespace {
 using RelaySocket = boost::asio::ip::tcp::socket;
 using RelayError = boost::system::error_code;
 
-constexpr size_t kPassagesMax = 48;  // each other node has four, and a call now and then
+constexpr size_t kPassagesMax = 48;  // Each other node has four connections, and occasionally one for a single call.
 constexpr Duration kCutEndsConnection = kSecond;
 
-// One connection from a dialler to the node.
+// One proxied connection from a peer to the node.
 class Passage : public std::enable_shared_from_this<Passage> {
  public:
   Passage(RelaySocket dialler, const Clock& clock, FaultInjectingProxy::LinkFrom link_from)
@@ -96,10 +96,10 @@ class Passage : public std::enable_shared_from_this<Passage> {
   }
 
   void ended(Direction& way) {
-    // A dialler that gives up behind a cut leaves nothing here. If the node gives up first, the dialler must not
-    // learn it: it would take that for a refusal of its secret.
+    // If the connecting peer gives up during a partition, drop the connection. If the node gives up first, hide that
+    // from the peer, which would conclude that its secret was refused.
     if (&way == &inward_ && !greeted_ && (!dialled_by_ || link(inward_).cut)) return close();
-    // A connection that one end has given up behind a cut of one direction would otherwise stay for ever.
+    // During a one-way partition, a connection that one end has closed would otherwise stay open for ever.
     if (greeted_ && link(way).cut && !is_cut_both_ways()) return close();
     way.queue.end(clock_.now());
     pass(way);
@@ -110,7 +110,7 @@ class Passage : public std::enable_shared_from_this<Passage> {
     const LabLink rule = link(way);
     const Instant now = clock_.now();
     if (rule.cut) {
-      if (!greeted_) return;  // the dialler has a limit for its handshake
+      if (!greeted_) return;  // The connecting peer times out its own handshake.
       if (!is_cut_both_ways()) return;
       cut_since_ = std::min(cut_since_, now);
       return now >= cut_since_ + kCutEndsConnection ? close() : wake(way, cut_since_ + kCutEndsConnection);
@@ -120,7 +120,7 @@ class Passage : public std::enable_shared_from_this<Passage> {
     way.sending = way.queue.take(now, delay);
     if (way.sending.empty()) return way.queue.is_over(now, delay) ? close() : wake(way, way.queue.next_due(delay));
     greeted_ = greeted_ || &way == &inward_;
-    // An end that takes nothing any more is noticed by the read from it, behind all that it has sent.
+    // Write errors are ignored. The read from that socket notices the close, after all data that it has sent.
     boost::asio::async_write(way.to, boost::asio::buffer(way.sending),
                              [self = shared_from_this(), &way](const RelayError& /*error*/, size_t /*count*/) {
                                way.sending.clear();
@@ -183,7 +183,7 @@ struct FaultInjectingProxy::Listener : std::enable_shared_from_this<Listener> {
   boost::asio::steady_timer pause;
   boost::asio::ip::tcp::endpoint node;
   std::vector<std::shared_ptr<Passage>> passages;
-  uint64_t lives = 0;  // counts close()
+  uint64_t lives = 0;  // The number of calls of close().
 };
 
 FaultInjectingProxy::FaultInjectingProxy(boost::asio::io_context& context, const Clock& clock, LinkFrom link_from)

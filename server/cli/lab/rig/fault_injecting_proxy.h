@@ -1,4 +1,4 @@
-// Stands at the peer address of one node, and passes on what other nodes send there: at once, late, or not at all.
+// A proxy on the peer address of one node. It forwards, delays or blocks the traffic of the other nodes.
 #pragma once
 
 #include <cstdint>

@@ -24,10 +24,10 @@ constexpr unsigned kLabCompactionScale = 1024;  // A few MiB in a lab fill as ma
 std::atomic<bool> g_interrupted = false;
 void on_interrupt(int /*signal*/) { g_interrupted = true; }
 
-// 0: not yet.
+// Reads the node's id from its data directory. Returns 0 if it has not joined yet.
 uint64_t stored_node_id(const DemoNode& node) {
   const auto disk = storage::make_real_file_system();
-  SeededRandom unused(0);  // for a directory without an identity
+  SeededRandom unused(0);  // Needed only if the directory has no identity yet.
   bool fresh = false;
   const auto identity = load_identity(*disk, node.data_dir, unused, &fresh);
   return identity ? identity->node.value : 0;
@@ -110,7 +110,7 @@ bool LabCluster::run_for(Duration time) {
   return !interrupted();
 }
 
-// The files say nothing of the relays, so one directory serves a lab and a plain demo.
+// The configuration files do not mention the proxies, so one directory works for both a lab and a plain demo.
 Result<void> LabCluster::spawn(RigNode& node) {
   std::vector<std::string> arguments = {"start", "--config", node.place.file};
   if (&node == nodes_.data()) {
@@ -124,7 +124,7 @@ Result<void> LabCluster::spawn(RigNode& node) {
                    {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
   arguments.push_back(fmt::format("--storage.compaction_scale={}", kLabCompactionScale));
   CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
-  return node.process.start(arguments, SIGKILL);  // which ends a paused one too
+  return node.process.start(arguments, SIGKILL);  // SIGKILL also ends a paused node.
 }
 
 Result<void> LabCluster::start(const Tell& started) {
@@ -143,7 +143,7 @@ Result<void> LabCluster::start(const Tell& started) {
 
 void LabCluster::stop() {
   ended_ = {};
-  (void)change_links({.kind = LinkChange::Kind::kHeal});  // the nodes take leave of each other
+  (void)change_links({.kind = LinkChange::Kind::kHeal});  // The nodes need working links to shut down cleanly.
   for (RigNode& node : nodes_) node.process.terminate();
   const Instant end = now() + kStopLimit;
   while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); })) turn();

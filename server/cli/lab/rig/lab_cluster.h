@@ -23,7 +23,7 @@ struct RigNode {
   std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the cluster can inject link faults.
 };
 
-inline constexpr size_t kLabCallsMax = 16;  // The page of a lab has at most so many calls to nodes under way.
+inline constexpr size_t kLabCallsMax = 16;  // The page of a lab has at most this many calls to nodes under way.
 
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
 

@@ -26,11 +26,11 @@ Result<void> NodeProcess::start(std::vector<std::string> arguments, int last_sig
   if (pid == 0) {
     ::prctl(PR_SET_PDEATHSIG, last_signal);
     if (::getppid() != parent) ::_exit(1);
-    ::setpgid(0, 0);  // a terminal's SIGINT goes to the parent, which ends all in order
+    ::setpgid(0, 0);  // A terminal's SIGINT then reaches only the parent, which stops the nodes cleanly.
     const int null = ::open("/dev/null", O_RDWR);
     ::dup2(null, 0);
     ::dup2(null, 1);
-    // With a copy of the relays' sockets it would keep their connections open.
+    // Close inherited descriptors. Otherwise the child would keep the proxies' connections open.
     if (::close_range(3, ~0U, 0) != 0) {
       for (int fd = 3; fd < std::min(files, 65536L); ++fd) ::close(fd);
     }

@@ -5,7 +5,7 @@
 namespace cairn::server::search {
 namespace {
 
-// The number is the first times two to the second.
+// Returns (m, e) such that the number equals m * 2^e.
 std::pair<int64_t, int> as_scaled_integer(double number) {
   int exponent = 0;
   const double fraction = std::frexp(number, &exponent);

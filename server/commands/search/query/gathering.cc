@@ -68,7 +68,7 @@ Gathering::Group& Gathering::group(std::string_view values) {
 
 // A row with lists belongs to a group for each combination of their items.
 void Gathering::add_to_groups(const Row& row, std::string_view order, Work& work) {
-  // Lists have an item in every few bytes.
+  // A list can have an item every few bytes, so its cost is estimated from its size.
   const auto cost = [&row](size_t slot) {
     return row[slot].text.size() * (row[slot].kind == Value::Kind::kList ? 8 : 1);
   };

@@ -23,7 +23,7 @@ class Gathering {
   void keep_key(std::string_view key) { insert(rank_, std::string(key)); }  // Keeps it in the place of the row.
 
   std::string page() const;
-  bool merge(std::string_view page);  // False: the page is damaged.
+  bool merge(std::string_view page);  // False: the page is corrupt.
   std::string hint() const;           // No row with this rank or a higher one can enter. Empty: any can.
   // No row can enter whose first sort key is a number above this. Requires: that key is ascending.
   double highest_number() const;

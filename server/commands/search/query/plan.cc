@@ -99,7 +99,7 @@ class PlanParser {
     for (const auto& [name, slot] : distance_called_) name_slot(name, slot);
   }
 
-  // A name of the schema comes before one of the hash.
+  // A field of the schema takes precedence over a hash field of the same name.
   size_t load(std::string_view name) {
     if (const auto distance = distance_called_.find(name); distance != distance_called_.end()) return distance->second;
     const auto field = index_.field_called(name);
@@ -370,7 +370,7 @@ class PlanParser {
   }
 
   void sort_rows() {
-    // As in RediSearch, a LIMIT right before it counts as one behind it.
+    // As in RediSearch, a LIMIT directly before SORTBY is applied after the sort.
     const bool limited = std::exchange(lone_limit_, false) && stage().steps.empty();
     if (limited) plan_.stages.pop_back();
     const Words arguments = step_arguments();

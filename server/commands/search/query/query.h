@@ -44,7 +44,7 @@ struct NamedDistance {
 struct Query {
   Clause clause;
   std::vector<NamedDistance> distances = {};
-  std::optional<size_t> nearest = {};  // KNN keeps so many of the hits, by the last of `distances`.
+  std::optional<size_t> nearest = {};  // KNN keeps this many of the hits, by the last of `distances`.
 };
 
 struct QueryOptions {

@@ -145,7 +145,7 @@ class QueryParser {
     return simplified(std::move(whole));
   }
 
-  // What separates words in a document, and means nothing here.
+  // Skips characters that separate words in documents and have no meaning in a query.
   void skip_punctuation() {
     for (; in_.more() && !in_.rest().starts_with("=>"); in_.skip(1)) {
       const char c = in_.peek();
@@ -315,7 +315,7 @@ class QueryParser {
     return simplified(std::move(whole));
   }
 
-  // A number or unit, with the value of its parameter in it.
+  // Reads a number or a unit, and substitutes a $parameter in it.
   std::string argument() {
     in_.skip_blanks();
     std::string text(in_.until(" \t\r\n,])|$"));

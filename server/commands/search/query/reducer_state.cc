@@ -9,7 +9,7 @@
 namespace cairn::server::search {
 namespace {
 
-// The reducers of numbers pass over all else.
+// Numeric reducers ignore values that are not numbers.
 std::optional<double> number_to_reduce(const Value& value) {
   const auto number = value.as_number();
   return number && !std::isnan(*number) ? number : std::nullopt;
@@ -129,7 +129,7 @@ class Collecting final : public ReducerState {
   size_t item_bytes_ = 0;
 };
 
-// The lowest number that this share of all does not exceed.
+// Computes a quantile: the smallest number that the given fraction of all numbers does not exceed.
 class Ranking final : public ReducerState {
   void add(const Reducer& reducer, const Row& row, std::string_view) override {
     if (const auto number = number_to_reduce(row[reducer.slot])) numbers_.push_back(*number);

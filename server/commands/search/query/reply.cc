@@ -21,7 +21,7 @@ void write_value(RespWriter& out, const Value& value) {
   for (std::string_view item : items) write_item(out, take_value(item));
 }
 
-// `names` has those of the columns, sorted.
+// `names` holds the names of the columns, sorted.
 void write_columns(RespWriter& out, const Plan& plan, std::span<const std::string_view> names, const Row& row) {
   std::string pairs;
   RespWriter pair(pairs, out.proto());
@@ -78,7 +78,8 @@ std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int pr
   RespWriter out(reply, proto);
   const bool tags = plan.form == Plan::Form::kTagValues;
   if (tags) {
-    rows.erase(std::string(1, static_cast<char>(Value::Kind::kMissing)));  // the group of the documents without any
+    // Drops the group of the documents that have no tag.
+    rows.erase(std::string(1, static_cast<char>(Value::Kind::kMissing)));
     out.set(rows.size());
   } else if (proto == 3) {
     out.map(5);

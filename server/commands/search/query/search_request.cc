@@ -12,7 +12,7 @@
 namespace cairn::server::search {
 namespace {
 
-constexpr size_t kSkippedHitsMin = 32;  // Fewer cost less than a second trip to the ranges.
+constexpr size_t kSkippedHitsMin = 32;  // Reading fewer skipped hits costs less than a second round trip to the ranges.
 constexpr std::string_view kGathersTooMuch = "ERR the query would gather more than 268435456 bytes; ask for less";
 
 class PlanPageMaker final : public SearchPageBuilder {
@@ -69,7 +69,7 @@ class PlanPageMaker final : public SearchPageBuilder {
 
   bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
 
-  // Before bytes of the document are copied.
+  // Checks the row's size limit. Call it before copying bytes of the document.
   bool has_room(size_t bytes, Work& work) {
     if (bytes > room_) work.failure = kGathersTooMuch;
     if (!work.ok()) return false;
@@ -140,7 +140,7 @@ class PlanPageMaker final : public SearchPageBuilder {
   QueryMatcher judge_;
   Gathering gathering_;
   Row row_;
-  size_t room_ = 0;  // bytes, for the present row
+  size_t room_ = 0;  // The bytes that the current row may still take.
   std::string failure_, path_error_;
 };
 

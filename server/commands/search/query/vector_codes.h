@@ -1,7 +1,7 @@
-// A short form of vectors, from which a query learns cheaply how far they are at least. Pure.
+// A compact form of vectors, from which a query cheaply computes bounds on their distances. Pure.
 //
-// The *codes* of a vector are its direction as integers of 16 bits. Their inner product is exact, so every processor
-// computes the same bounds.
+// The *codes* of a vector are its direction as integers of 16 bits. Their inner product is exact, so every CPU computes
+// the same bounds.
 #pragma once
 
 #include <span>

@@ -21,7 +21,7 @@ constexpr uint64_t unzigzag(uint64_t value) { return value >> 1U ^ (0 - (value &
 
 class BitWriter {
  public:
-  // The writer goes on in the `free_bits` unused bits of the last byte of `out`.
+  // The writer continues in the `free_bits` unused bits of the last byte of `out`.
   explicit BitWriter(std::string& out, unsigned free_bits = 0) : out_(out) {
     if (free_bits == 0) return;
     used_ = 8 - free_bits;

@@ -25,9 +25,9 @@ struct BlockHeader {
 // Requires: 1 to kBlockSamplesMax samples with rising times. A decimal block becomes Gorilla's if that is shorter.
 void append_block(std::string& out, std::span<const Sample> samples, Codec codec);
 // Decodes a block's header, for which the first kBlockHeaderBytesMax bytes are enough. Returns nothing if it is
-// damaged.
+// corrupt.
 std::optional<BlockHeader> decode_block_header(std::string_view block);
-// Appends the samples, bit for bit. Their times rise and agree with the header. False: the block is damaged, and `out`
+// Appends the samples, bit for bit. Their times rise and agree with the header. False: the block is corrupt, and `out`
 // is as it was.
 bool decode_block(std::string_view block, Samples& out);
 

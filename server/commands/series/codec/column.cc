@@ -8,11 +8,11 @@ namespace {
 
 constexpr unsigned kOrderMax = 2;
 constexpr unsigned kOrderBits = 2, kResiduePackingBits = 2, kParameterBits = 6;
-constexpr unsigned kWideShift = 6;  // of the code for numbers in a column's head
+constexpr unsigned kWideShift = 6;  // The `shift` of the gamma code for the numbers in a column's header.
 
 // How the residues are written.
 enum class ResiduePacking : uint8_t {
-  kZeros,  // not at all
+  kZeros,  // All residues are 0, and nothing is written.
   kFixed,  // with `shift` + 1 bits each
   kGamma,  // by put_gamma()
   kRuns,   // by turns the length of a run of zeros, and the next residue less one, both by put_gamma()
@@ -89,7 +89,7 @@ class Widths {
 
 // One way to write a column. A difference is `base` plus `factor` times its residue.
 struct Coding {
-  unsigned order = 0;    // of the differences; so many of them stand in the head
+  unsigned order = 0;    // How often the numbers are differenced. The header holds that many initial values.
   bool centred = false;  // `base` is the median, and residues are zigzagged; otherwise it is the minimum
   uint64_t base = 0;
   uint64_t factor = 1;
@@ -123,7 +123,7 @@ uint64_t for_each_run(const Coding& coding, std::span<const uint64_t> difference
   return zeros;
 }
 
-// It completes a coding that has its base.
+// Chooses the shortest packing of the residues. Requires: `coding.base` is set.
 Coding cheapest_packing(Coding coding, std::span<const uint64_t> differences) {
   coding.factor = 0;
   for (auto at = differences.begin(); at != differences.end() && coding.factor != 1; ++at) {

@@ -74,7 +74,8 @@ std::string encode_with(Scale scale, std::span<const Sample> samples) {
   std::vector<uint64_t> column(samples.size());
   std::ranges::transform(samples, column.begin(), [&](const Sample& sample) { return sample.ms - samples[0].ms; });
   put_column(bits, column);
-  uint64_t integer = 0;  // What has none repeats the last one, and its correction says everything.
+  // A value without an integer form repeats the previous integer, and its correction restores the value.
+  uint64_t integer = 0;
   for (size_t i = 0; i < samples.size(); ++i)
     column[i] = integer = scale.integer_of(samples[i].value).value_or(integer);
   put_column(bits, column);

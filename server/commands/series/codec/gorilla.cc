@@ -8,7 +8,7 @@
 namespace cairn::server::series {
 namespace {
 
-// A second difference of times follows as many ones as its place here, and a zero unless they are four.
+// The widths of a delta-of-delta timestamp. Width i has a prefix of i one bits, followed by a zero bit unless i is 4.
 constexpr std::array<unsigned, 5> kChangeBits{0, 7, 9, 12, 32};
 constexpr unsigned kLongestPrefix = kChangeBits.size() - 1;
 constexpr uint64_t kEscape = 0xffff'ffff;  // 64 bits follow

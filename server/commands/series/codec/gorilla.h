@@ -41,7 +41,7 @@ class GorillaEncoder {
 
 // Appends a whole stream, whose times count from `origin_ms`.
 void append_gorilla(std::string& out, std::span<const Sample> samples, uint64_t origin_ms);
-// Appends the `count` samples of a whole stream. False: it is damaged, and `out` may have more samples than before.
+// Appends the `count` samples of a whole stream. False: it is corrupt, and `out` may have more samples than before.
 bool decode_gorilla(std::string_view stream, uint32_t count, Samples& out, uint64_t origin_ms = 0);
 
 }  // namespace cairn::server::series

@@ -6,7 +6,7 @@
 
 namespace cairn::server::series {
 namespace {
-// Each series has a call of its own, so all name the rows that they miss.
+// Each series gets its own Call, so that the missing rows of all series are fetched together.
 EvalStatus evaluate_delivery(EvalContext& ctx, Argv argv) {
   ctx.rows.work.allow_arguments(argv.size());
   Refusals refusals;

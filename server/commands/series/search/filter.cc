@@ -14,12 +14,14 @@ constexpr std::string_view kBadFilter = "ERR TSDB: failed parsing labels";
 constexpr std::string_view kNoMatcher = "ERR TSDB: please provide at least one matcher";
 constexpr size_t kFiltersKept = 8;
 constexpr int64_t kPatternMemoryMax = int64_t{2} << 20;
-constexpr int kInstructionsMax = 100'000;      // of all patterns of a filter: a loop compiles them
+// The limit on all patterns of a filter together, because they are compiled on an event loop.
+constexpr int kInstructionsMax = 100'000;
 constexpr uint64_t kPatternStepsOfUnit = 256;  // bytes of a value times instructions of a pattern
 
 bool is_quote(char c) { return c == '"' || c == '\''; }
 
-// The value leaves `text`. Without quotes it ends at the first of `ends`. None: a quote is not closed.
+// Consumes a value from the front of `text`. An unquoted value ends at any byte of `ends`. Returns nothing if a quote
+// is not closed.
 std::optional<std::string_view> take_value(std::string_view& text, std::string_view ends) {
   const bool quoted = !text.empty() && is_quote(text.front());
   const size_t end = quoted ? text.find(text.front(), 1) : std::min(text.find_first_of(ends), text.size());
@@ -123,7 +125,8 @@ bool Filter::decode(std::string_view encoded) {
     if (pattern != nullptr) instructions += pattern->ProgramSize();
     if ((matcher.pattern && pattern == nullptr) || instructions > kInstructionsMax) return false;
   }
-  std::ranges::stable_partition(tests_, [](const Test& test) { return test.pattern == nullptr; });  // the cheap ones
+  // Tests without a regular expression are cheaper, so they run first.
+  std::ranges::stable_partition(tests_, [](const Test& test) { return test.pattern == nullptr; });
   using Kind = search::Lookup::Kind;
   search::Lookup each{Kind::kEach};
   for (const auto& [matcher, pattern] : tests_) {
@@ -138,7 +141,7 @@ bool Filter::decode(std::string_view encoded) {
 }
 
 std::shared_ptr<const Filter> Filter::of(std::string_view encoded) {
-  thread_local std::vector<std::shared_ptr<const Filter>> kept;  // the latest last
+  thread_local std::vector<std::shared_ptr<const Filter>> kept;  // The most recent one is last.
   const auto known = std::ranges::find_if(kept, [&](const auto& filter) { return filter->encoded_ == encoded; });
   if (known != kept.end()) {
     std::rotate(known, known + 1, kept.end());

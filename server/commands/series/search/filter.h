@@ -31,7 +31,7 @@ struct Matcher {
 };
 using Matchers = std::vector<Matcher>;
 
-// `words` are the filters of a command. The result is the error; empty: there is none.
+// `words` are the filters of a command. Returns an error text, which is empty on success.
 std::string_view parse_filters(Argv words, Matchers& matchers);
 // A line of filters has blanks between them, but for those in quotes.
 std::vector<std::string_view> split_filters(std::string_view line);

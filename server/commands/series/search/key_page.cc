@@ -13,7 +13,7 @@
 
 namespace cairn::server::series {
 namespace {
-constexpr uint64_t kKeyPageWork = 8192;  // units of a WorkBudget; then the page ends
+constexpr uint64_t kKeyPageWork = 8192;  // A page ends after this many units of a WorkBudget.
 constexpr size_t kKeyspaceIdBytes = 4, kSlotAt = 5;
 
 // The rows of a database have another id than their keyspace, and a FLUSHDB changes it.
@@ -78,7 +78,8 @@ class KeyWalk {
     return is_ordered(ctx_.keyspace) ? std::string() : indexing::position_of_slot(sharding::kSlots);
   }
 
-  // False: rows are missing. A series that cannot be read is named too, so that the second step tells why.
+  // Returns false if rows must be fetched first. A series that cannot be read is named too, so that the second step
+  // tells why.
   bool look_at(std::string_view meta_key) {
     if (!sharding::user_key_of_meta_row(meta_key, key_)) return true;
     std::string unused;
@@ -93,7 +94,8 @@ class KeyWalk {
       for (const Label& label : *labels) work_ += (label.name.size() + label.value.size()) / 256;
     }
     const uint64_t cost = labels ? filter_.cost(*labels) : 0;
-    const bool dear = cost > kKeyPageWork;  // The second step filters again, and can leave the loop for it.
+    // Costly filtering is left to kSamplePageCommand, which can run on a background thread.
+    const bool dear = cost > kKeyPageWork;
     if (!dear) work_ += cost;
     if (status == EvalStatus::kRefused || dear || (labels && filter_.passes(*labels))) page_.keys.push_back(key_);
     return true;
@@ -107,7 +109,7 @@ class KeyWalk {
   std::string key_;
 };
 
-// This is all that knows how the keys are found. False: rows are missing.
+// Fills `page` with the keys of matching series. Returns false if rows must be fetched first.
 bool find_keys(EvalContext& ctx, const Filter& filter, const Stretch& stretch, KeyPage& page) {
   return KeyWalk(ctx, filter, stretch, page).run();
 }

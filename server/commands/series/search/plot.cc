@@ -9,7 +9,7 @@
 namespace cairn::server::series {
 namespace {
 
-// It takes samples in the order of their times.
+// Summarizes samples into the columns of a plot. They must be added in time order.
 class Plotter {
  public:
   Plotter(Plot& plot, uint64_t first_ms) : plot_(plot), first_ms_(first_ms) {}

@@ -1,4 +1,4 @@
-// One series, summed up to the width of a picture.
+// Downsamples one time series to the width of a chart.
 #pragma once
 
 #include <cstdint>

@@ -10,7 +10,8 @@
 namespace cairn::server::series {
 namespace {
 constexpr size_t kSamplePageBytes = size_t{1} << 20;
-constexpr uint64_t kBackgroundPageWork = 1'000'000;  // units of a WorkBudget; then other commands get the thread
+// A page ends after this many units of a WorkBudget, so that other commands get the thread.
+constexpr uint64_t kBackgroundPageWork = 1'000'000;
 constexpr size_t kFirstKeyAt = 4;
 
 class SamplePage {

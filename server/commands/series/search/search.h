@@ -43,7 +43,7 @@ struct ReplyShape {
   std::optional<Grouping> grouping;
 };
 
-// `argv` is one of kSearchCommands, with its arity. The result is the error; empty: there is none.
+// `argv` is one of kSearchCommands, with its arity. Returns an error text, which is empty on success.
 std::string parse_search(Argv argv, Search& search, ReplyShape& shape);
 
 }  // namespace cairn::server::series

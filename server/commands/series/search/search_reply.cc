@@ -43,7 +43,7 @@ class SearchReply {
  private:
   void begin_entries(size_t count) { resp3_ ? reply_.map(count) : reply_.array(count); }
 
-  // An entry has labels, in RESP3 so many maps, and samples.
+  // Starts the entry of one series. Its labels follow, then `maps` further maps in RESP3, and then its samples.
   void begin_entry(std::string_view key, size_t maps) {
     if (!resp3_) reply_.array(3);
     reply_.bulk(key);
@@ -131,7 +131,7 @@ class SearchReply {
   const ReplyShape& shape_;
   RespWriter& reply_;
   const bool resp3_ = reply_.proto() == 3;
-  Labels labels_;  // of the entry that is being written
+  Labels labels_;  // The labels of the entry that is being written.
 };
 }  // namespace
 
