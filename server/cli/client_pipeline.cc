@@ -11,12 +11,12 @@
 
 namespace cairn::server {
 namespace {
-// A node reads so much even while none of its replies is read, so sending never waits for receiving.
+// A node accepts this much input even if none of its replies is read, so sending cannot deadlock.
 constexpr size_t kWindowRequests = 8192, kWindowBytes = size_t{8} << 20;
 constexpr size_t kBatchBytes = size_t{64} << 10;
 constexpr uint64_t kSilenceMaxS = 20;
 
-size_t weight_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
+size_t window_bytes_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
 }  // namespace
 
 Result<void> ClientPipeline::open() {
@@ -37,7 +37,8 @@ Result<void> ClientPipeline::connect() {
   RespConnection& server = connection_.emplace(std::move(dialled));
   transfer::Request greeting;
   if (database_ != 0) greeting.add({"SELECT", std::to_string(database_)});
-  greeting.add({"CAIRN.ONCE"});  // Cairn misses its arguments; another server does not know it.
+  // Detects Cairn, which answers with an arity error. Other servers answer "unknown command".
+  greeting.add({"CAIRN.ONCE"});
   const Result<std::string_view> verdict = server.log_in(access_, greeting.bytes, greeting.commands);
   if (!verdict && server.hung_up() && !access_.tls)
     return server.failure(ErrorCode::kUnavailable, "it has hung up; it may be no port for clients, or need --tls");
@@ -54,9 +55,9 @@ Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) 
   if (database != database_) {
     CAIRN_TRY_VOID(wait());
     database_ = database;
-    connection_.reset();  // A new connection selects it before anything else is sent.
+    connection_.reset();  // A new connection selects the database before it sends anything else.
   }
-  open_bytes_ += weight_of(request);
+  open_bytes_ += window_bytes_of(request);
   if (connection_) unsent_ += request.bytes;
   (connection_ ? open_ : again_).push_back(std::move(request));
   if (unsent_.size() >= kBatchBytes) flush();
@@ -85,11 +86,11 @@ void ClientPipeline::abandon() {
 
 void ClientPipeline::flush() {
   if (unsent_.empty()) return;
-  if (const Result<void> sent = connection_->send(unsent_); !sent) lose(sent.error().message);
+  if (const Result<void> sent = connection_->send(unsent_); !sent) drop_connection_and_requeue(sent.error().message);
   unsent_.clear();
 }
 
-void ClientPipeline::lose(std::string why) {
+void ClientPipeline::drop_connection_and_requeue(std::string why) {
   trouble_ = std::move(why);
   connection_.reset();
   address_ = (address_ + 1) % access_.addresses.size();
@@ -107,7 +108,7 @@ Result<void> ClientPipeline::take_reply() {
   const auto reply = connection_->receive(open_.front().commands);
   if (!reply && reply.error().code != ErrorCode::kUnavailable) return reply.error();
   if (!reply) {
-    lose(reply.error().message);
+    drop_connection_and_requeue(reply.error().message);
     return {};
   }
   transfer::Request request = std::move(open_.front());
@@ -126,7 +127,7 @@ Result<void> ClientPipeline::take_reply() {
                                 "it wants a password. Give it in CAIRN_PASSWORD or with --password-file");
   failed_tries_ = 0;
   trouble_ = again_.empty() ? "" : trouble_;
-  open_bytes_ -= weight_of(request);
+  open_bytes_ -= window_bytes_of(request);
   return request.done(*reply, request.repeated);
 }
 
@@ -139,7 +140,7 @@ Result<void> ClientPipeline::recover() {
   }
   if (const Result<void> connected = connection_ ? Result<void>() : connect(); !connected) {
     if (connected.error().code != ErrorCode::kUnavailable) return connected;
-    lose(connected.error().message);
+    drop_connection_and_requeue(connected.error().message);
     return {};
   }
   open_.swap(again_);

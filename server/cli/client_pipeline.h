@@ -37,7 +37,7 @@ class ClientPipeline final : public transfer::Target {
   Result<void> drain(size_t share);  // Takes replies until at most `share` halves of the window are in flight.
   Result<void> take_reply();
   Result<void> recover();
-  void lose(std::string why);
+  void drop_connection_and_requeue(std::string why);
   void flush();
 
   const ClientAccess access_;
@@ -49,7 +49,7 @@ class ClientPipeline final : public transfer::Target {
   size_t open_bytes_ = 0;                       // The size of the requests in both queues, with their expected replies.
   std::string unsent_;
   std::string trouble_;        // The latest transient failure. It is reported if the pipeline gives up.
-  uint64_t failed_tries_ = 0;  // So many tries have failed since the last good reply.
+  uint64_t failed_tries_ = 0;  // This many tries have failed since the last good reply.
   Instant first_failure_ = 0;
 };
 

@@ -20,7 +20,8 @@
 namespace cairn::server {
 namespace {
 
-// It takes its name when it is complete and on the disk. One at a time, for a signal removes it.
+// An output file that gets its final name only when it is complete and synced. Only one may exist at a time, because
+// the signal handler that removes it knows one path.
 class NewFile {
  public:
   explicit NewFile(std::string path) : path_(std::move(path)) {}
@@ -29,19 +30,19 @@ class NewFile {
   ~NewFile() {
     if (fd_ < 0) return;
     ::close(fd_);
-    ::unlink(unfinished().c_str());
+    ::unlink(partial_file_path().c_str());
   }
 
   Result<void> open() {
     struct stat found = {};
     if (path_.empty() || (::lstat(path_.c_str(), &found) == 0 && !S_ISREG(found.st_mode)))
       return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no plain file, so it is not replaced", path_)};
-    unfinished() = path_ + ".part-XXXXXX";
-    fd_ = ::mkostemp(unfinished().data(), O_CLOEXEC);
+    partial_file_path() = path_ + ".part-XXXXXX";
+    fd_ = ::mkostemp(partial_file_path().data(), O_CLOEXEC);
     if (fd_ < 0) return failure();
     std::signal(SIGXFSZ, SIG_IGN);
     for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGPIPE}) {
-      if (std::signal(number, remove_and_end) == SIG_IGN) std::signal(number, SIG_IGN);
+      if (std::signal(number, remove_file_and_reraise) == SIG_IGN) std::signal(number, SIG_IGN);
     }
     return {};
   }
@@ -53,16 +54,16 @@ class NewFile {
       if (written < 0) return failure();
       bytes.remove_prefix(static_cast<size_t>(written));
     }
-    // The last sync has little left to do.
+    // Start writeback now, so that the final sync is short.
     ::sync_file_range(fd_, 0, 0, SYNC_FILE_RANGE_WRITE);
     return {};
   }
 
   Result<void> finish() {
-    if (::fsync(fd_) != 0 || ::rename(unfinished().c_str(), path_.c_str()) != 0) return failure();
+    if (::fsync(fd_) != 0 || ::rename(partial_file_path().c_str(), path_.c_str()) != 0) return failure();
     ::close(std::exchange(fd_, -1));
     const int folder = ::open((path_.substr(0, path_.rfind('/') + 1) + ".").c_str(), O_RDONLY | O_CLOEXEC);
-    if (folder < 0) return {};  // It may be written to, but not read.
+    if (folder < 0) return {};  // The directory may be writable but not readable, and cannot be synced then.
     Result<void> synced = ::fsync(folder) == 0 ? Result<void>() : failure();
     ::close(folder);
     return synced;
@@ -71,12 +72,12 @@ class NewFile {
   uint64_t bytes() const { return bytes_; }
 
  private:
-  static std::string& unfinished() {
+  static std::string& partial_file_path() {
     static std::string name;
     return name;
   }
-  static void remove_and_end(int caught) {
-    ::unlink(unfinished().c_str());
+  static void remove_file_and_reraise(int caught) {
+    ::unlink(partial_file_path().c_str());
     std::signal(caught, SIG_DFL);
     std::raise(caught);
   }

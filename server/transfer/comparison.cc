@@ -62,7 +62,7 @@ class Comparison::Reply {
 };
 
 namespace {
-constexpr uint64_t kNoExpiry = UINT64_MAX;  // -1
+constexpr uint64_t kNoExpiry = UINT64_MAX;  // The reply -1, as an unsigned number.
 constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
 
 // Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
@@ -120,7 +120,7 @@ Result<void> Comparison::expect_left_out_keys_absent() {
   return done;
 }
 
-// `what` is a literal.
+// `what` must be a string literal, because it is used after this call.
 void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
                         std::span<const std::string> more) {
   expect_that([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
@@ -305,7 +305,7 @@ void Comparison::compare_entries(const Piece& piece) {
   expect(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
 
-// Without the times of consumers and deliveries: commands show only how long ago they were.
+// The times of consumers and deliveries are not compared, because commands show them only relative to now.
 void Comparison::compare_groups(const Piece& piece) {
   constexpr size_t kPage = 10'000;
   const std::string& key = piece.key.name;
@@ -346,7 +346,7 @@ void Comparison::compare_groups(const Piece& piece) {
   }
 }
 
-Result<void> Comparison::find_strangers(uint64_t database, uint64_t named_by) {
+Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by) {
   std::string cursor = "0";
   do {
     CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
@@ -364,8 +364,8 @@ Result<void> Comparison::finish() {
   CAIRN_TRY_VOID(expect_left_out_keys_absent());
   CAIRN_TRY_VOID(target_.wait());
   std::ranges::sort(seen_);
-  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(find_strangers(database, database));
-  for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(find_strangers(holder, database));
+  for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(report_extra_keys(database, database));
+  for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(report_extra_keys(holder, database));
   if (plan_.libraries.empty()) return {};
   CAIRN_TRY(auto present, libraries_of(target_));
   for (const auto& [name, text] : plan_.libraries) {

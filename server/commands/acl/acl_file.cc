@@ -19,7 +19,8 @@ Error line_error(size_t number, std::string_view why) { return rule_error(fmt::f
 std::vector<std::string_view> lines_of_file(std::string_view text) {
   std::vector<std::string_view> lines;
   while (!text.empty()) {
-    if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);  // also where files were joined
+    // Skips a byte order mark, which concatenated files may have on any line.
+    if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
     const size_t end = std::min(text.find_first_of("\r\n"), text.size());
     lines.push_back(text.substr(0, end));
     text.remove_prefix(std::min(text.size(), end + (text.substr(end).starts_with("\r\n") ? 2 : 1)));
@@ -82,7 +83,7 @@ std::string_view note_on_directive(std::string_view name) {
 }
 
 // The text of ACL SETUSER quotes the rule, which may be a password or a part of one.
-std::string cause_for_people(std::string message) {
+std::string redacted_rule_error(std::string message) {
   constexpr std::string_view kQuoting = "ERR Error in ACL SETUSER modifier '";
   const size_t end = message.rfind("': ");
   if (!message.starts_with(kQuoting) || end == std::string::npos || end < kQuoting.size())
@@ -106,7 +107,7 @@ Words split_at_blanks(std::string_view text) {
 Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level) {
   const std::vector<std::string_view> views(rules.begin(), rules.end());
   if (const Result<void> set = table.set_user(name, views, Role::kAdmin, level); !set)
-    return rule_error(cause_for_people(set.error().message));
+    return rule_error(redacted_rule_error(set.error().message));
   return {};
 }
 

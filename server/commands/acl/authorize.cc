@@ -30,7 +30,7 @@ bool may_cause_eviction(const Invocation& command) {
   return false;
 }
 
-// One command before one selector. Each part says whether it is allowed.
+// Checks one command against one ACL selector. Each check returns true if its part is allowed.
 class Hearing {
  public:
   Hearing(const Selector& selector, const Invocation& command, const AccessContext& context)
@@ -46,7 +46,7 @@ class Hearing {
     return (!selector_.databases() || named_databases()) && keys() && channels() && unnamed_keys();
   }
 
-  bool tells_more_than(const Hearing& other) const {
+  bool has_more_specific_denial(const Hearing& other) const {
     return std::tie(reason_, place_) > std::tie(other.reason_, other.place_);
   }
   Denial denial() const {
@@ -63,7 +63,7 @@ class Hearing {
   bool database(uint32_t number) {
     return selector_.allows_database(number) || deny(Reason::kDatabase, std::to_string(number));
   }
-  // The command refuses what is no number of a database.
+  // An invalid database number passes here, because the command itself refuses it.
   bool database(std::string_view word) {
     int64_t number = 0;
     return !parse_integer(word, number) || number < 0 || number > INT32_MAX || database(static_cast<uint32_t>(number));
@@ -130,7 +130,8 @@ class Hearing {
       }
       case RequiredPermissions::Unnamed::kIndex: break;
     }
-    // An index can refuse writes, and take its hashes along when it goes.
+    // Changing an index needs write access to its keys: an index can refuse writes, and dropping it can delete its
+    // hashes.
     const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
     if (selector_.allows_prefix({}, need)) return true;
     // The command must not run: it would ask the system range, and could find an index that was made after this
@@ -151,12 +152,13 @@ class Hearing {
   size_t place_ = 0;
 };
 
-std::optional<Denial> judge_alone(Selectors selectors, const Invocation& command, const AccessContext& context) {
+std::optional<Denial> authorize_single_command(Selectors selectors, const Invocation& command,
+                                               const AccessContext& context) {
   std::optional<Hearing> closest;
   for (const Selector& selector : selectors) {
     Hearing hearing(selector, command, context);
     if (hearing.allows()) return std::nullopt;
-    if (!closest || hearing.tells_more_than(*closest)) closest.emplace(std::move(hearing));
+    if (!closest || hearing.has_more_specific_denial(*closest)) closest.emplace(std::move(hearing));
   }
   return closest ? closest->denial() : Denial{};
 }
@@ -184,7 +186,7 @@ std::string unknown_index_error(std::string_view command, std::string_view index
 
 std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
   for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {
-    if (std::optional<Denial> denial = judge_alone(selectors, next, context)) return denial;
+    if (std::optional<Denial> denial = authorize_single_command(selectors, next, context)) return denial;
     if (next.spec->session != SessionCommand::kWith) break;
   }
   return std::nullopt;

@@ -1,4 +1,4 @@
-// It writes the oldest encoding that holds the value, so that as many versions of Redis as possible read it.
+// Writes each value in the oldest RDB encoding that can hold it, so that as many versions of Redis as possible read it.
 #include "server/commands/dump/dump.h"
 
 #include <algorithm>
@@ -51,7 +51,7 @@ class StreamNodes {
     put_string(nodes_, listpack(head + std::exchange(items_, {})));
     ++count_;
   }
-  const std::string& bytes() const { return nodes_; }  // of those that are ended
+  const std::string& bytes() const { return nodes_; }  // Returns the completed nodes.
   uint64_t count() const { return count_; }
 
  private:
@@ -98,7 +98,8 @@ class Dump {
     return out_;
   }
   bool begun() const { return place_.stage != Stage::kStart; }
-  // False: it goes on at that item the next time. `more`: bytes that are not in the output yet.
+  // Returns false if the output is full; the next call then resumes at `item`. `more` counts bytes that are not in the
+  // output yet.
   bool has_room(std::string_view item, size_t more = 0) {
     stopped_ = out_.size() + more >= form_.bytes_max;
     if (stopped_) place_.name = item;
@@ -109,9 +110,9 @@ class Dump {
     put_length(out_, id.sequence);
   }
   StreamId next_id() const { return {place_.ms, place_.sequence}; }
-  void go_on_at(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
+  void set_resume_id(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
 
-  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not go on within a string.
+  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not continue within a string.
   void text(KeyAccess& key) {
     constexpr size_t kPartBytes = 1U << 20U;
     const size_t length = key.text_size();
@@ -197,7 +198,7 @@ class Dump {
     for (const HashField& field : fields) add_field(field.name, field.value, 0);
   }
 
-  // False: all its fields are due, or rows are missing.
+  // Returns false if all fields have expired, or rows must be fetched first.
   bool begin_hash(KeyAccess& key) {
     const auto ahead = FieldExpiries(call_.ctx, key).look_ahead();
     if (!ahead) call_.rows_missing();
@@ -260,12 +261,12 @@ class Dump {
     }
   }
 
-  // The number of the nodes stands in front of them. So those of a long stream are made twice.
+  // RDB has the number of nodes before the nodes. So a long stream is encoded twice, first only to count them.
   void add_entries(Stream& stream) {
     StreamNodes nodes(form_.dialect);
     stream.visit_all(next_id(), [&](StreamId id, Argv fields) {
       stopped_ = nodes.bytes().size() >= form_.bytes_max;
-      stopped_ ? go_on_at(id) : nodes.add(id, fields);
+      stopped_ ? set_resume_id(id) : nodes.add(id, fields);
       return !stopped_;
     });
     nodes.end_node();
@@ -274,7 +275,7 @@ class Dump {
       place_.number += nodes.count();
       if (stopped_) return;
       put_length(begin(form_.dialect.active_times ? Type::kStream72 : Type::kStream), place_.number);
-      go_on_at(kLowestId);
+      set_resume_id(kLowestId);
       stopped_ = is_long;
       if (stopped_) return;
     }
@@ -311,12 +312,12 @@ class Dump {
     }
   }
 
-  // Those of the group, or only the ids of a consumer's. False: more follow.
+  // Writes the pending entries of the group, or only the pending ids of one consumer. Returns false if more remain.
   bool add_deliveries(Group& group, std::optional<std::string_view> consumer) {
     const size_t most = form_.bytes_max / sizeof(StreamId) + 1;
     std::vector<Delivery> deliveries = group.deliveries({.low = next_id(), .limit = most + 1, .consumer = consumer});
     stopped_ = deliveries.size() > most;
-    go_on_at(stopped_ ? deliveries.back().id : kLowestId);
+    set_resume_id(stopped_ ? deliveries.back().id : kLowestId);
     stopped_ ? deliveries.pop_back() : void(place_.stage = Stage::kConsumer);
     for (const Delivery& delivery : deliveries) {
       out_ += id_row({}, delivery.id);

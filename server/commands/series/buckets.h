@@ -74,13 +74,13 @@ class SampleDownsampler {
   void close(const std::optional<Sample>& next);
   void fill(uint64_t until_ms, const std::optional<Sample>& next);
   void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
-  void give(uint64_t start_ms, double value);
+  void emit_bucket(uint64_t start_ms, double value);
 
   const Query& query_;
   const Aggregator aggregator_;
   const uint64_t wanted_from_ms_;
   const Emit emit_;
-  uint64_t left_;  // So many more buckets are allowed by COUNT.
+  uint64_t left_;  // This many more buckets are allowed by COUNT.
   uint64_t empty_left_ = kEmptyBucketsMax;
   bool too_many_empty_ = false;
   std::optional<Extent> filled_;

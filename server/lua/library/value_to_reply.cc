@@ -6,10 +6,10 @@
 
 namespace cairn::server::lua {
 namespace {
-constexpr size_t kFramingBytesMax = 64;  // around one value
+constexpr size_t kFramingBytesMax = 64;  // The most RESP framing that one value needs.
 
 // Tables may hold the same value many times, so a reply can be far larger than the memory of the run.
-void make_room(RespWriter& out, size_t bytes) {
+void charge_reply_bytes(RespWriter& out, size_t bytes) {
   spend(kStepsPerElement + bytes / (kCopiedBytesPerStep / 2));
   if (!out.has_room(bytes + kFramingBytesMax)) halt(Halt::kLongReply);
 }
@@ -23,7 +23,7 @@ Text on_one_line(std::string_view text) {
 }
 
 void write_line(RespWriter& out, std::string_view type, std::string_view text) {
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.raw(type);
   out.raw(on_one_line(text));
   out.raw("\r\n");
@@ -35,11 +35,11 @@ void write_error_line(RespWriter& out, std::string_view text) {
 }
 
 void write_bulk(RespWriter& out, std::string_view text) {
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.bulk(text);
 }
 
-// A type that only RESP3 has.
+// Writes a number of a type that only RESP3 has.
 void write_number_line(RespWriter& out, std::string_view type, std::string_view text) {
   out.proto() == 3 ? write_line(out, type, text) : write_bulk(out, on_one_line(text));
 }
@@ -48,7 +48,7 @@ bool write_verbatim(lua_State* state, int table, RespWriter& out) {
   if (push_raw_field(state, table, "format") != LUA_TSTRING) return false;
   if (push_raw_field(state, table, "string") != LUA_TSTRING) return false;
   const std::string_view text = text_at(state, -1);
-  make_room(out, text.size());
+  charge_reply_bytes(out, text.size());
   out.verbatim(text);
   if (out.proto() != 3) return true;
   std::string format(until_nul(text_at(state, -2).substr(0, 3)));
@@ -59,7 +59,7 @@ bool write_verbatim(lua_State* state, int table, RespWriter& out) {
 
 void write_value(lua_State* state, RespWriter& out, int depth);
 
-// Of the table at the top.
+// Writes the keys, and optionally the values, of the table at the top of the Lua stack.
 void write_entries(lua_State* state, RespWriter& out, bool with_values, int depth) {
   const int table = lua_gettop(state);
   look_through(state, table);
@@ -73,7 +73,7 @@ void write_entries(lua_State* state, RespWriter& out, bool with_values, int dept
   }
 }
 
-// Up to the first nil.
+// Writes the table's array elements up to the first nil.
 void write_elements(lua_State* state, int table, RespWriter& out, int depth) {
   int count = 0;
   for (lua_rawgeti(state, table, 1); !lua_isnil(state, -1); lua_rawgeti(state, table, ++count + 1)) {
@@ -110,7 +110,7 @@ void write_boolean(RespWriter& out, bool value) {
 
 void write_value(lua_State* state, RespWriter& out, int depth) {
   const int index = lua_gettop(state);
-  make_room(out, 0);
+  charge_reply_bytes(out, 0);
   if (depth >= kNestingMax || !lua_checkstack(state, 6)) {
     out.error("ERR reached lua stack limit");
   } else {

@@ -68,7 +68,7 @@ class Omission {
     if (is_one_of(spec_.name, {"DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ"})) return pass_on();
     if (deletes_document() && (is_left_out(words_[1]) || !objection.empty())) return forget_document();
     if (is_one_of(spec_.name, {"RENAME", "RENAMENX", "COPY"}) && (!objection.empty() || is_left_out(words_[1])))
-      return hand_on_reason(objection);
+      return leave_out_destination(objection);
     if (!objection.empty()) return leave_out_written_keys(objection);
     if (!reads_left_out_key()) return pass_on();
     if (spec_.name == "TS.MADD") return without_left_out_series();
@@ -88,7 +88,8 @@ class Omission {
     return {"DEL", words_[1]};
   }
 
-  bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }  // They make a string of it.
+  // These commands overwrite a key of any type with a string.
+  bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }
 
   // The source would have refused a command for hashes on an array. So the array has gone with its last element.
   void forget_vanished_foreign_keys() {
@@ -109,7 +110,7 @@ class Omission {
                                [&](std::string_view head) { return left_out_.has_key_with_prefix(database_, head); });
   }
 
-  // The command deletes or replaces every key of it that is left out.
+  // Handles a command that deletes or replaces all of its left-out keys, and so can be sent to the cluster.
   Words pass_on() {
     for (const KeyUse& use : uses_) {
       if (!is_left_out(use.key)) continue;
@@ -119,7 +120,7 @@ class Omission {
     return std::move(words_);
   }
 
-  Words hand_on_reason(const std::string& objection) {
+  Words leave_out_destination(const std::string& objection) {
     const std::string* known = left_out_.reason(database_, words_[1]);
     std::string reason = known != nullptr ? *known : objection;
     if (spec_.name != "COPY") left_out_.remove(database_, words_[1]);

@@ -13,11 +13,11 @@
 namespace cairn::server {
 namespace {
 
-constexpr unsigned kBenchPortsFrom = 10000, kBenchPorts = 18000;  // below those that the kernel gives to clients
+constexpr unsigned kBenchPortsFrom = 10000, kBenchPorts = 18000;  // These ports lie below the kernel's ephemeral range.
 constexpr unsigned kBenchStartsMax = 20;
 constexpr int kBenchCallSeconds = 10;
 
-// While it lives, signals that end a process wait.
+// Blocks the signals that end the process for as long as this object exists.
 class HeldSignals {
  public:
   HeldSignals() {
@@ -56,18 +56,19 @@ Result<void> BenchCluster::start(const BenchLayout& layout) {
   return restore();
 }
 
-// kInUse: other ports may do.
+// Fails with kInUse if a port is taken. The caller may then try other ports.
 Result<void> BenchCluster::start_nodes() {
   DemoOptions options;
   options.nodes = layout_.nodes;
   options.port = kBenchPortsFrom + std::random_device()() % kBenchPorts;
   options.sites = {"east", "west", "north"};
   options.ephemeral = true;
-  options.lab = layout_.cuts || layout_.delay_ms > 0;  // relays take processor time
+  // The fault-injecting proxies cost CPU time, so they run only if needed.
+  options.lab = layout_.cuts || layout_.delay_ms > 0;
   options.settings = {{"cluster.balance", "false"}, {"client.cluster_listen", "off"}};
   rig_.reset();
   {
-    const HeldSignals held;  // there is a directory before the rig takes the signals
+    const HeldSignals held;  // The directory is created before LabCluster handles signals, and must not be left behind.
     files_ = std::make_unique<DemoClusterDirectory>(std::move(options));
     CAIRN_TRY_VOID(files_->prepare());
     rig_ = std::make_unique<LabCluster>(*files_);
@@ -75,7 +76,7 @@ Result<void> BenchCluster::start_nodes() {
   CAIRN_TRY_VOID(rig_->start());
   const RigNode* dead = rig_->first_dead();
   if (dead == nullptr && !LabCluster::interrupted()) return {};
-  Error error = gave_up("the nodes");
+  Error error = timeout_error("the nodes");
   if (dead != nullptr && dead->process.exit_code() == kExitInUse) error.code = ErrorCode::kInUse;
   return error;
 }
@@ -95,7 +96,7 @@ Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
   const auto exists = [&] {
     const HttpAnswer answer = rig_->ask(node, bench_call("POST", "/v1/keyspaces", body.dump()));
     last_answer_ = answer.body;
-    // An earlier call without an answer may have made it.
+    // An earlier request whose answer was lost may have created the keyspace already.
     return answer.status == 201 ||
            rig_->ask(node, bench_call("GET", fmt::format("/v1/keyspaces/{}", keyspace.name))).status == 200;
   };
@@ -138,7 +139,7 @@ Result<std::string> BenchCluster::metrics() {
   std::string pages;
   for (const RigNode& node : rig_->nodes()) {
     const HttpAnswer answer = rig_->ask(node, bench_call("GET", "/metrics"));
-    if (answer.status != 200) return gave_up(fmt::format("the metrics of node {}", node.number));
+    if (answer.status != 200) return timeout_error(fmt::format("the metrics of node {}", node.number));
     pages += answer.body;
   }
   return pages;
@@ -146,19 +147,20 @@ Result<std::string> BenchCluster::metrics() {
 
 Result<void> BenchCluster::wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit) {
   if (rig_->run_until(condition, limit)) return {};
-  return gave_up(what);
+  return timeout_error(what);
 }
 
-// For questions that take time themselves, and while all nodes should run.
+// Repeats a check that itself takes time, such as an HTTP request. Use it only while all nodes should be running.
 Result<void> BenchCluster::poll(const std::function<bool()>& question, std::string_view what) {
   const Instant end = rig_->now() + kBenchPatience;
   while (!question()) {
-    if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond)) return gave_up(what);
+    if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond))
+      return timeout_error(what);
   }
   return {};
 }
 
-Error BenchCluster::gave_up(std::string_view what) const {
+Error BenchCluster::timeout_error(std::string_view what) const {
   std::string text = fmt::format("waited in vain for {}", what);
   if (const RigNode* dead = rig_->first_dead())
     text += fmt::format("; node {} has ended with {}", dead->number, dead->process.ending());

@@ -14,13 +14,14 @@ namespace {
 
 enum class BenchFault : uint8_t { kKill, kCut };
 
-// Before a fault and during it, the clients go on for a time and for a number of writes. So a slow machine makes both
-// longer, not emptier.
+// The phases before and during a fault each have a minimum duration and a minimum number of writes. So on a slow
+// machine they take longer, and still collect enough writes.
 constexpr Duration kBeforeFault = 600 * kMillisecond;  // a node votes for nobody in its first 400 ms
-constexpr Duration kFaultLasts = 1500 * kMillisecond;  // longer than a cut link keeps its connections
+// This is long enough for the connections over a cut link to be closed.
+constexpr Duration kFaultLasts = 1500 * kMillisecond;
 constexpr uint64_t kWritesBeforeFault = 3, kWritesDuringFault = 10;
 
-// One fault, from the first write before it until the audit behind it.
+// Runs one fault, from the first write before it to the check for lost writes after it.
 class FaultRound {
  public:
   FaultRound(BenchCluster& cluster, const BenchPlan& plan, BenchFault fault, unsigned number)
@@ -30,12 +31,12 @@ class FaultRound {
     CAIRN_TRY_VOID(connect());
     const Instant began = rig_.now();
     for (FaultProbes& clients : witnesses_) clients.start();
-    CAIRN_TRY_VOID(pass(kBeforeFault));
+    CAIRN_TRY_VOID(run_cluster_for(kBeforeFault));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kStruck, began, kWritesBeforeFault, "before the fault"));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, began, kWritesBeforeFault, "before the fault"));
-    CAIRN_TRY_VOID(strike());
+    CAIRN_TRY_VOID(inject_fault());
     for (FaultProbes& clients : witnesses_) clients.add_writer();
-    CAIRN_TRY_VOID(pass(kFaultLasts));
+    CAIRN_TRY_VOID(run_cluster_for(kFaultLasts));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
     for (FaultProbes& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
@@ -46,14 +47,14 @@ class FaultRound {
     return wait_for_replies("a read of all replicas");
   }
 
-  // `keyspace`: its place in the plan.
+  // `keyspace` is an index into the plan's keyspaces.
   HistoryCounts counts(size_t keyspace) const { return witnesses_[keyspace].history().counts(); }
   TakenWrites taken(size_t keyspace, FaultSide side) const {
     return witnesses_[keyspace].history().taken(side, struck_at_, ended_at_);
   }
 
  private:
-  // Kills take the nodes in turn. Cuts strike the first site, which has two nodes.
+  // Each kill hits the next node. A network partition always isolates the first site, which has two nodes.
   const RigNode& node(unsigned distance) const {
     return rig_.nodes()[((fault_ == BenchFault::kKill ? number_ : 0) + distance) % rig_.nodes().size()];
   }
@@ -69,7 +70,7 @@ class FaultRound {
     return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::connecting); }, "connections");
   }
 
-  Result<void> strike() {
+  Result<void> inject_fault() {
     CAIRN_TRY_VOID(fault_ == BenchFault::kKill
                        ? rig_.switch_node(NodeSwitch::kKill, node(0).number)
                        : rig_.change_links({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
@@ -77,7 +78,7 @@ class FaultRound {
     return {};
   }
 
-  Result<void> pass(Duration time) {
+  Result<void> run_cluster_for(Duration time) {
     if (rig_.run_for(time)) return {};
     return Error{ErrorCode::kUnavailable, "interrupted"};
   }

@@ -24,10 +24,10 @@ constexpr unsigned kLabCompactionScale = 1024;  // A few MiB in a lab fill as ma
 std::atomic<bool> g_interrupted = false;
 void on_interrupt(int /*signal*/) { g_interrupted = true; }
 
-// 0: not yet.
-uint64_t joined_as(const DemoNode& node) {
+// Reads the node's id from its data directory. Returns 0 if it has not joined yet.
+uint64_t stored_node_id(const DemoNode& node) {
   const auto disk = storage::make_real_file_system();
-  SeededRandom unused(0);  // for a directory without an identity
+  SeededRandom unused(0);  // Needed only if the directory has no identity yet.
   bool fresh = false;
   const auto identity = load_identity(*disk, node.data_dir, unused, &fresh);
   return identity ? identity->node.value : 0;
@@ -55,11 +55,11 @@ LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
   action.sa_handler = on_interrupt;
   ::sigaction(SIGINT, &action, nullptr);
   ::sigaction(SIGTERM, &action, nullptr);
-  for (const DemoNode& place : files.nodes()) enlist(place, nodes_.size() + 1);
+  for (const DemoNode& place : files.nodes()) register_node(place, nodes_.size() + 1);
   watch();
 }
 
-void LabCluster::enlist(const DemoNode& place, uint64_t number) {
+void LabCluster::register_node(const DemoNode& place, uint64_t number) {
   const size_t i = nodes_.size();
   nodes_.push_back({.place = place, .number = number});
   if (!files_.options().lab) return;
@@ -110,7 +110,7 @@ bool LabCluster::run_for(Duration time) {
   return !interrupted();
 }
 
-// The files say nothing of the relays, so one directory serves a lab and a plain demo.
+// The configuration files do not mention the proxies, so one directory works for both a lab and a plain demo.
 Result<void> LabCluster::spawn(RigNode& node) {
   std::vector<std::string> arguments = {"start", "--config", node.place.file};
   if (&node == nodes_.data()) {
@@ -124,14 +124,14 @@ Result<void> LabCluster::spawn(RigNode& node) {
                    {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
   arguments.push_back(fmt::format("--storage.compaction_scale={}", kLabCompactionScale));
   CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
-  return node.process.start(arguments, SIGKILL);  // which ends a paused one too
+  return node.process.start(arguments, SIGKILL);  // SIGKILL also ends a paused node.
 }
 
 Result<void> LabCluster::start(const Tell& started) {
   for (RigNode& node : nodes_) {
     CAIRN_TRY_VOID(spawn(node));
     uint64_t number = 0;
-    while ((number = joined_as(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
+    while ((number = stored_node_id(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
     }
     if (number != 0) node.number = number;
     links_.add_node(node.number, node.place.site);
@@ -143,7 +143,7 @@ Result<void> LabCluster::start(const Tell& started) {
 
 void LabCluster::stop() {
   ended_ = {};
-  (void)change_links({.kind = LinkChange::Kind::kHeal});  // the nodes take leave of each other
+  (void)change_links({.kind = LinkChange::Kind::kHeal});  // The nodes need working links to shut down cleanly.
   for (RigNode& node : nodes_) node.process.terminate();
   const Instant end = now() + kStopLimit;
   while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); })) turn();
@@ -203,7 +203,7 @@ void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
   if (joining_) return done(Error{ErrorCode::kUnavailable, "the node that was added last has not joined yet"});
   const Result<DemoNode> place = files.add_node();
   if (!place) return done(place.error());
-  enlist(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
+  register_node(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
   const Result<void> spawned = spawn(nodes_.back());
   joining_ = true;
   if (!spawned) std::exchange(done, {})(spawned.error());
@@ -213,7 +213,7 @@ void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
 // The number of the last node is a guess until the cluster has given it one, for somebody may have added one by hand.
 void LabCluster::await_join(Instant answer_by, Added done) {
   RigNode& node = nodes_.back();
-  if (const uint64_t number = joined_as(node.place); number != 0) {
+  if (const uint64_t number = stored_node_id(node.place); number != 0) {
     node.number = number;
     links_.add_node(number, node.place.site);
     joining_ = false;

@@ -23,7 +23,7 @@ struct RigNode {
   std::unique_ptr<FaultInjectingProxy> relay = {};  // Null unless the cluster can inject link faults.
 };
 
-inline constexpr size_t kLabCallsMax = 16;  // The page of a lab has at most so many calls to nodes under way.
+inline constexpr size_t kLabCallsMax = 16;  // The page of a lab has at most this many calls to nodes under way.
 
 enum class NodeSwitch : uint8_t { kKill, kPause, kResume, kStart };
 
@@ -74,7 +74,7 @@ class LabCluster {
 
  private:
   struct Runtime;
-  void enlist(const DemoNode& place, uint64_t number);
+  void register_node(const DemoNode& place, uint64_t number);
   void await_join(Instant answer_by, Added done);
   Result<void> spawn(RigNode& node);
   void disconnect(RigNode& node);
