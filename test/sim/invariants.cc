@@ -4,6 +4,7 @@
 
 #include "server/commands/rows/row_format.h"
 #include "server/ranges/convergent/values/versioned_row.h"
+#include "server/replica/commit/feed_queue.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
@@ -41,6 +42,9 @@ void Invariants::after_turn(SimMachine& machine) {
     const auto vote = votes.find({id, replica->id()});
     if (vote != votes.end() && core.term() < vote->second && !machine.fragile)
       fail(fmt::format("{}: range {} voted in term {} and forgot it", machine.address(), id.value, vote->second.value));
+    const server::FeedQueue* feed = replica->shape().feed.empty() ? nullptr : replica->backlog().feed;
+    if (const char* broken = feed != nullptr ? feed->check_invariants() : nullptr)
+      fail(fmt::format("{}: feed of range {}: {}", machine.address(), id.value, broken));
     if (core.term() < seen.term) fail(fmt::format("{}: term of range {} went back", machine.address(), id.value));
     if (core.commit_index() < seen.commit)
       fail(fmt::format("{}: commit index of range {} went back", machine.address(), id.value));

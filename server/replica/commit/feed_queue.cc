@@ -224,6 +224,7 @@ void FeedQueue::load() {
     std::ranges::sort(queues_, {}, &Queue::name);
     CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
     if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
+    if (CAIRN_PLANTED("feed-queues-out-of-order")) std::ranges::reverse(queues_);
     bytes_ += saved_bytes_;
     count_inherited();
     saved_inherited_bytes_ = inherited_bytes_;
@@ -356,6 +357,18 @@ FeedQueue::Facts FeedQueue::facts() const {
     facts.lags = facts.lags || replica_.loop.now() >= trouble.since + kLagsAfter;
   }
   return facts;
+}
+
+const char* FeedQueue::check_invariants() const {
+  if (open_rows_.empty() != (open_bytes_ == 0)) return "the size of the captured events does not match their rows";
+  if (!undeleted_.empty() && undeleted_.back() != after_) return "the rows to delete are not those published last";
+  if (stored_ < Stored::kOutdated) return nullptr;  // The list of queues has not been loaded yet.
+  if (std::ranges::adjacent_find(queues_, std::ranges::greater_equal(), &Queue::name) != queues_.end())
+    return "the queues are not ordered from oldest to newest";
+  if (queues_.empty() || queues_.back().name != own_) return "the last queue is not the range's own";
+  uint64_t bytes = 0;
+  for (const Queue& queue : queues_) bytes += queue.bytes;
+  return bytes == inherited_bytes_ ? nullptr : "the size of the inherited queues is not the sum of their sizes";
 }
 
 // ---- expired keys ----

@@ -25,6 +25,8 @@ struct ReplicaState;
 // Invariant: queues_ has, oldest first, every queue that may still hold an event of one of the range's keys. The last
 // one is the range's own. A range publishes them in that order, wherever they lie, and so the events of a key keep
 // their order although no split or merge waits for the stream.
+// Invariant: inherited_bytes_ is the sum over queues_, open_bytes_ is 0 exactly if open_rows_ is empty, and undeleted_
+// ends with the last published row.
 // Thread safety: on the range loop.
 class FeedQueue {
  public:
@@ -77,6 +79,9 @@ class FeedQueue {
   void note_outcome(bool of_tending, std::string_view error);
   bool tends_stream() const;  // The first range of the keyspace does.
   Facts facts() const;
+  // Returns a description of the first broken invariant, or null if all hold. Only the simulator calls this, after
+  // every iteration of a node's event loop.
+  [[nodiscard]] const char* check_invariants() const;
 
   bool is_everywhere = false;    // The publisher has seen that all ranges of the keyspace have the feed.
   std::set<uint64_t> told_ends;  // The streams of these EndedFeeds have their last entry.
