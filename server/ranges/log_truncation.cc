@@ -22,7 +22,7 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
     storage::Tablet& tablet = replica->tablet();
     if (tablet.writable() && tablet.flushed().index < tablet.applied().index && ++asked > kFlushesAtOnce) break;
     tablet.flush();
-    replica->compact_log(true);
+    replica->log_compactor().discard_all_flushed();
   }
   std::erase_if(flushing_, [&](const auto& flush) {
     Replica* replica = ranges_.find(flush.first);
@@ -39,7 +39,8 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
 void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
-    if (replica != nullptr && replica->core().role() != consensus::Role::kLeader) replica->compact_log(true);
+    if (replica != nullptr && replica->core().role() != consensus::Role::kLeader)
+      replica->log_compactor().discard_all_flushed();
   }
 }
 

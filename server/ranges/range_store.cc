@@ -61,7 +61,7 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   store_env.on_flushed = [this](RangeId range) {
     if (loop_.stopped()) return;
     if (Replica* replica = ranges_.find(range)) {
-      replica->compact_log(false);
+      replica->log_compactor().compact();
       replica_host_.touch(*replica);  // an order may wait for it
     }
     host_.tablet_flushed();
@@ -208,7 +208,7 @@ void RangeStore::follow_durability(Replica& replica) {
 void RangeStore::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = host_.import_for(replica);
-  // With a feed, guard_due_keys() decides anew at the next entry.
+  // With a feed, DueKeys::protect_from_compaction() decides anew at the next entry.
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});

@@ -119,7 +119,7 @@ void Snapshots::start_queued() {
     Replica* replica = ranges_.find(out.range);
     if (replica == nullptr) continue;  // tick() gives it up
     out.started = true;
-    replica->set_keeps_log(true);  // what comes after the checkpoint
+    replica->log_compactor().set_sending_snapshot(true);  // what comes after the checkpoint
     out.tablet_bytes = replica->tablet().stats().sstable_bytes;
     ++started;
     replica->tablet().checkpoint(
@@ -432,7 +432,7 @@ void Snapshots::let_logs_go(Instant now) {
   std::erase_if(logs_kept_, [&](const auto& entry) {
     const auto under_way = [&](const auto& out) { return out.second.range == entry.first && out.second.started; };
     if (now < entry.second || std::ranges::any_of(outgoing_, under_way)) return false;
-    if (Replica* replica = ranges_.find(entry.first)) replica->set_keeps_log(false);
+    if (Replica* replica = ranges_.find(entry.first)) replica->log_compactor().set_sending_snapshot(false);
     return true;
   });
 }

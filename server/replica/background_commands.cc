@@ -97,7 +97,7 @@ BackgroundCommands::Validated* BackgroundCommands::find_validated(const WaitingC
 
 void BackgroundCommands::detach(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(), "a background thread to evaluate the command");
-  waiting.waits_for = WaitsFor::kRows;
+  waiting.waits_for = WaitsFor::kBackground;
   std::vector<std::string_view> argv;
   if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
     // What was written to its keys before is read from the tablet.
@@ -112,11 +112,11 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
     return queues_.wait_behind(waiting, *earlier);
   }
   if (!validated.is_script) return begin_run(waiting);
-  waiting.awaits_turn = true;
+  waiting.waits_for = WaitsFor::kScriptThread;
   replica_.loop.await_script_thread([this, alive = life_.watch(), id = waiting.id](ScriptThread thread) {
     WaitingCommand* admitted = alive.expired() ? nullptr : queues_.find(id);
     if (admitted == nullptr) return;
-    admitted->awaits_turn = false;
+    admitted->waits_for = WaitsFor::kBackground;
     validated_.at(id).thread = std::move(thread);
     replica_.touch();
     begin_run(*admitted);
@@ -227,7 +227,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
   if (command.counted_memory().must_wait()) {
     const uint64_t bytes = command.counted_memory().wanted_bytes();
     if (validated != nullptr) discard(waiting);  // It must keep neither a thread nor the write hold while it waits.
-    return runner_.await_turn(waiting, bytes);
+    return runner_.await_memory(waiting, bytes);
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
@@ -236,7 +236,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
   }
-  command.piece().empty() ? ready_.push_back(waiting.id) : runner_.staged_rows().add_piece(waiting);
+  command.piece().empty() ? ready_.push_back(waiting.id) : runner_.write_stager().add_piece(waiting);
   replica_.touch();
 }
 
@@ -244,7 +244,7 @@ void BackgroundCommands::discard(WaitingCommand& waiting) {
   end_run(waiting);
   if (!waiting.detached) return;
   waiting.maps_databases = false;
-  runner_.staged_rows().abandon(waiting);
+  runner_.write_stager().abandon(waiting);
   waiting.detached->cancel();
   // It may have millions of rows to free.
   replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
@@ -287,8 +287,9 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
     if (leaves) runner_.send_back(call, bytes, &waiting);
     if (runner_.ended()) return true;
-    if (call.place.needs_all_keys) runner_.count_if_crossing(call, command.has_crossed_slots(), {});
-    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
+    if (call.place.needs_all_keys) count_if_crossing(replica_.load, call, command.has_crossed_slots(), {});
+    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices()) ==
+                                       ReplyDelivery::kWritten;
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
   }
@@ -313,13 +314,16 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
-  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().pending().batch_number());
-  runner_.staged_rows().close(waiting, command.effects());
+  if (command.take_index_work()) {  // Index maintenance can read these writes only once they are applied.
+    batches_.after(runner_.evaluator().pending().batch_number(),
+                   [this] { replica_.host.maintain_indexes(replica_.range, false); });
+  }
+  runner_.write_stager().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {
     // Bulk rows exist only where one entry was too small, and that is also the limit of a transaction.
     const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
-    runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
+    count_if_crossing(replica_.load, call, command.has_crossed_slots(), {bytes, command.effects().count()});
   }
   replica_.admission.wrote(replica_.self, size);
   const uint64_t batch = runner_.evaluator().pending().batch_number();

@@ -17,8 +17,8 @@ bool has_taken(const Evaluation& result, std::string_view reply) {
 }
 }  // namespace
 
-bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply,
-                                WaitingCommand* waiting) {
+ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply,
+                                         WaitingCommand* waiting) {
   const size_t start = reply.size();
   const auto answer = [&](std::string_view text, uint64_t batch = 0) {
     reply.raw(text);
@@ -31,7 +31,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
     runner.batches().repeat(call, *receipt);
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (ticket.term != term_.value) {
     std::string verdict = verdict_text(Verdict::kTerm);
@@ -77,19 +77,20 @@ void BlockingCommands::withdraw_early(const CommandCall& call) {
   if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw) (void)waiters_.admit(attempt->ticket);
 }
 
-bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply) {
+ReplyDelivery BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys,
+                                           RespWriter& reply) {
   replica_.arrival_us = std::max(replica_.arrival_us, attempt.ticket.arrival_us);
   const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
        : waiters_.add(call, attempt, keys, replica_.loop.now());
-  return full;
+  return full ? ReplyDelivery::kWritten : ReplyDelivery::kDeferred;
 }
 
 // Nobody waits for the reply of `call` itself. What it finds answers the attempt that is in the queue.
-bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
-                                     WaitingCommand* waiting) {
+ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
+                                              WaitingCommand* waiting) {
   Waiter* waiter = waiters_.find(wake.ticket.client);
-  if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return false;
+  if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return ReplyDelivery::kDeferred;
   std::string text;
   RespWriter reply(text, call.proto);
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
@@ -98,20 +99,22 @@ bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& c
     std::vector<std::string_view> words{kAttemptCommand.name, ticket};
     words.insert(words.end(), wake.argv.begin(), wake.argv.end());
     const CommandCall attempt{&kAttemptCommand, words, call.place, call.proto, waiters_.remove(*waiter).target()};
-    if (runner.conclude(attempt, reply, 0, result, waiting)) replica_.replies.deliver(attempt.target, text);
+    if (runner.conclude(attempt, reply, 0, result, waiting) == ReplyDelivery::kWritten)
+      replica_.replies.deliver(attempt.target, text);
     if (waiting != nullptr) waiting->command = OwnedCommand(attempt);
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (result.outcome != Evaluation::Outcome::kReplied) return runner.conclude(call, reply, 0, result, waiting);
   if (found_nothing(result, text)) {
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
-  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.replies.deliver(attempt.target(), text);
-  return false;
+  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr) == ReplyDelivery::kWritten)
+    replica_.replies.deliver(attempt.target(), text);
+  return ReplyDelivery::kDeferred;
 }
 
 void BlockingCommands::serve_woken(CommandRunner& runner) {

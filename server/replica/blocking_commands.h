@@ -4,6 +4,7 @@
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
+#include "server/replica/commit/reply_delivery.h"
 #include "server/replica/waiting/blocked_client_queues.h"
 
 namespace cairn::server {
@@ -20,9 +21,8 @@ class BlockingCommands {
 
   BlockedClientQueues& waiters() { return waiters_; }
   bool idle() const { return waiters_.empty() && !waiters_.has_work(); }
-  // Runs one try of a blocking command, or the internal command that checks one key for a woken client. Returns true if
-  // the reply was appended.
-  bool evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Runs one try of a blocking command, or the internal command that checks one key for a woken client.
+  ReplyDelivery evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   // Serves the woken waiters. It runs right after the command that has changed their key, so that the push and the pop
   // share a log entry.
   void serve(CommandRunner& runner) {
@@ -35,10 +35,11 @@ class BlockingCommands {
   void answer_dismissed();    // Tells the nodes of removed waiters to try again.
 
  private:
-  bool evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake, WaitingCommand* waiting);
+  ReplyDelivery evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
+                              WaitingCommand* waiting);
   using Keys = BlockedClientQueues::Keys;
 
-  bool add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply);
+  ReplyDelivery add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply);
   void serve_woken(CommandRunner& runner);
 
   ReplicaState& replica_;

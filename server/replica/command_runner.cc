@@ -29,7 +29,7 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
                  {leadership.term(), ++replica.leaderships, replica.audience.get(),
                   replica.convergent() ? &replica.host.row_steps() : nullptr,
                   [this](std::string_view key) { return is_free(key, evaluating_); },
-                  [this] { return long_commands_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
+                  [this] { return background_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
                   replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
@@ -41,29 +41,29 @@ void CommandRunner::end(ReplyGate::Leftovers& left) {
   ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
-    long_commands_.end(waiting);
+    background_.end(waiting);
     if (!waiting.proposed) left.again.push_back({waiting.order, std::move(waiting.command)});
   }
-  for (auto& [order, command] : std::exchange(counting_, {})) left.again.push_back({order, std::move(command)});
+  internal_.end(left);
   participant_.end(left);
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
-  return long_commands_.has_ready() ||
+  return background_.has_ready() ||
          (replica_.admission.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
 bool CommandRunner::idle() const {
-  return queues_.all().empty() && staged_rows_.swept() && participant_.idle() && batches_.feed().is_current() &&
+  return queues_.all().empty() && write_stager_.swept() && participant_.idle() && batches_.feed().is_current() &&
          replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
 Replica::Backlog CommandRunner::backlog() const {
-  return {batches_.pending_bytes(), long_commands_.script_count(), leadership_.blocking().waiters().size(),
-          staged_rows_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
+  return {batches_.pending_bytes(), background_.script_count(), leadership_.blocking().waiters().size(),
+          write_stager_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
 }
 
 std::string CommandRunner::waiting_text() const {
@@ -85,12 +85,12 @@ void CommandRunner::reassure_peers() {
 
 void CommandRunner::go_on() {
   if (has_ready()) run_ready();
-  long_commands_.propose_ready();
-  if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
-  if (queues_.held(WaitsFor::kMemory) > 0 && replica_.admission.admits_writes(replica_.self) &&
+  background_.propose_ready();
+  if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
+  if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admits_writes(replica_.self) &&
       replica_.admission.has_memory_for_large())
     resume_held();
-  staged_rows_.serve();
+  write_stager_.serve();
   participant_.serve();
   leadership_.blocking().serve(*this);
 }
@@ -124,7 +124,7 @@ bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
   waiting.state.fetched.forget(kDatabasesRow);
   if (!voided) return true;
   if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.forget_rows();
-  if (!CAIRN_PLANTED("chunks-survive-clear")) staged_rows_.discard_chunks(waiting);
+  if (!CAIRN_PLANTED("chunks-survive-clear")) write_stager_.discard_chunks(waiting);
   return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
 }
 
@@ -142,25 +142,24 @@ bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bo
 
 // A later command may have effects in the log that only the tablet is going to show.
 void CommandRunner::start_again_later(WaitingCommand& waiting) {
-  waiting.waits_for = WaitsFor::kRows;
+  waiting.waits_for = WaitsFor::kBatch;
   replica_.loop.run_later(life_.guard([this, id = waiting.id] {
     batches_.after(batches_.newest(), with_waiting(id, this, &CommandRunner::start_again));
   }));
 }
 
-void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
-  waiting.waits_for = WaitsFor::kRows;
-  waiting.awaits_turn = true;
+void CommandRunner::await_memory(WaitingCommand& waiting, uint64_t bytes) {
+  waiting.waits_for = WaitsFor::kMemoryBudget;
   replica_.trace_wait(waiting.command.target(), "space in the memory budget");
   evaluator_.memory().budget().await_turn(bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
     WaitingCommand* admitted = queues_.find(id);
     if (admitted == nullptr) return;
-    admitted->awaits_turn = false;
     replica_.touch();
     if (turn.bytes() == 0) return answer(*admitted, error_reply(evaluator_.memory().refuse()));
     if (admitted->detached) {
+      admitted->waits_for = WaitsFor::kBackground;
       admitted->detached = admitted->detached->again(std::move(turn));
-      return long_commands_.step(*admitted);
+      return background_.step(*admitted);
     }
     admitted->state.turn = std::move(turn);
     start_again(*admitted);
@@ -181,7 +180,7 @@ std::string read_error_reply(const Error& error) {
 // The command runs, unless another one is before it on a key.
 void CommandRunner::start_again(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "a command whose effects are in the log would run again");
-  long_commands_.discard(waiting);
+  background_.discard(waiting);
   waiting.waits_for = WaitsFor::kNothing;
   queues_.make_ready(waiting.id);
   run_ready();
@@ -227,25 +226,25 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (!bring_up_to_date(waiting)) return;
   // They broke off while this replica could not propose, as during a transfer that failed.
   const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
-  if (broken_off) staged_rows_.discard_chunks(waiting);
+  if (broken_off) write_stager_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
   if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
   if (counts_keys(call)) {
-    count_keys(call);
+    internal_.count_keys(call);
     return ended() ? void() : finish(waiting);
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // One whose long strings are written already only has to name them.
   const bool hold_back =
-      waiting.state.chunked.empty() ? must_hold(call) : !replica_.admission.admits_writes(replica_.self);
-  if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
-  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
-  if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
-  if (!waiting.state.on_loop && long_commands_.takes(call)) return long_commands_.detach(waiting);
+      waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admits_writes(replica_.self);
+  if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
+  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
+  if (waiting.state.overdue) return expiry_.delete_overdue_fields(waiting, *waiting.state.overdue);
+  if (!waiting.state.on_loop && background_.takes(call)) return background_.detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
-  const bool replied = evaluate(call, reply, &waiting);
+  const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
   if (ended()) return;
   if (replied) return answer(waiting, bytes);
   if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
@@ -262,19 +261,18 @@ bool needs_room(const CommandCall& call) {
          (is_internal(call.spec->name) || takes_room(*call.spec, call.argv));
 }
 
-// A script is judged call by call, so that one which reads or deletes still runs.
-void CommandRunner::tell_of_room() {
-  CacheState& state = replica_.retention.cache;
-  state.no_room = no_room(replica_);
-  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica_.admission.deletion_room() == DeletionRoom::kLeft;
-  evaluator_.set_retention(replica_.retention);
+void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
+  CacheState& state = replica.retention.cache;
+  state.no_room = no_room(replica);
+  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica.admission.deletion_room() == DeletionRoom::kLeft;
+  evaluator.set_retention(replica.retention);
 }
 
 void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
   answer(waiting, error_reply(error_for(no_room(replica_))));
 }
 
-bool CommandRunner::must_hold(const CommandCall& call) {
+bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
   // On a full disk, a script may be the deletion that frees room. So it waits no more than other deletions do.
   const auto may_wait = [&] { return can_store() || needs_room(call); };
@@ -286,22 +284,22 @@ bool CommandRunner::must_hold(const CommandCall& call) {
 
 void CommandRunner::resume_held() {
   // A large write may be held again at once. It keeps its place before the writes that were not tried.
-  for (size_t left = queues_.held(WaitsFor::kMemory); left > 0 && queues_.held(WaitsFor::kMemory) > 0; --left) {
+  for (size_t left = queues_.held(WaitsFor::kAdmission); left > 0 && queues_.held(WaitsFor::kAdmission) > 0; --left) {
     if (can_store() && !replica_.admission.admits_writes(replica_.self)) {
       queues_.rotate_held(left);
       break;
     }
-    WaitingCommand* waiting = queues_.release(WaitsFor::kMemory);
+    WaitingCommand* waiting = queues_.release(WaitsFor::kAdmission);
     if (waiting == nullptr) continue;
     std::vector<std::string_view> argv;
     const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
     refused ? refuse_for_room(*waiting) : start_again(*waiting);
   }
-  if (staged_rows_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
+  if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
 
 // Some of what was proposed is committed: writes go on until the log is full again.
-void CommandRunner::resume_behind() {
+void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
     if (replica_.loop.now() - began > kSliceMax) return go_on_later();
@@ -318,8 +316,8 @@ void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
 }
 
 void CommandRunner::finish(WaitingCommand& waiting) {
-  staged_rows_.discard_chunks(waiting);
-  long_commands_.end(waiting);
+  write_stager_.discard_chunks(waiting);
+  background_.end(waiting);
   queues_.remove(waiting);
   run_ready();
 }

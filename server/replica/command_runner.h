@@ -1,9 +1,12 @@
 // Runs the commands of a range's leader. A command is evaluated at once if it can be. Otherwise it waits in the
 // CommandQueues for rows from disk, memory, room in the log, a lock, or an earlier command with one of its keys.
+// To follow a command, begin at execute() in replica_evaluate.cc, which lists the checks in their order.
 #pragma once
 
+#include "server/replica/active_expiry.h"
 #include "server/replica/background_commands.h"
 #include "server/replica/commit/proposal_batcher.h"
+#include "server/replica/internal_commands.h"
 #include "server/replica/large_write_stager.h"
 #include "server/replica/replica.h"
 #include "server/replica/row_fetcher.h"
@@ -13,6 +16,9 @@ namespace cairn::server {
 
 NoRoom no_room(const ReplicaState& replica);  // Why a range that is led here stores no more data.
 bool needs_room(const CommandCall& call);     // Whether such a range refuses the call without evaluating it.
+// Tells the evaluator whether the disk is full. It checks each call of a script, so one that reads or deletes still
+// runs.
+void update_disk_state(ReplicaState& replica, Evaluator& evaluator);
 
 // Invariant: a command whose effects are in the log is never evaluated again here, and only the ReplyGate answers it.
 // Every reply and every proposal may end the runner. Its queues are empty then and leads() is false, so its functions
@@ -24,15 +30,15 @@ class CommandRunner {
 
   ProposalBatcher& batches() { return batches_; }
   Evaluator& evaluator() { return evaluator_; }
-  BackgroundCommands& long_commands() { return long_commands_; }
-  LargeWriteStager& staged_rows() { return staged_rows_; }
+  BackgroundCommands& background() { return background_; }
+  LargeWriteStager& write_stager() { return write_stager_; }
   TransactionParticipant& participant() { return participant_; }
+  ActiveExpiry& expiry() { return expiry_; }
 
   // The functions from here to waiting_text() do the work of the Replica functions that replica.h describes.
-  bool execute(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery execute(const CommandCall& call, RespWriter& reply);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
   void write(const std::function<void(RowView&)>& effects, const ReplyTarget& target);
-  bool expire_due(size_t keys_max);
   void resume_held();
   void withdraw(const ClosedClients& clients);
   bool idle() const;
@@ -57,15 +63,10 @@ class CommandRunner {
   // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
   storage::WriteBatch& open_batch();
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  // Lets the reply of an evaluation go, or makes the command wait for what it lacks. True: the reply is in `reply`.
-  bool conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
-                WaitingCommand* waiting);
+  // Lets the reply of an evaluation go, or makes the command wait for what it lacks.
+  ReplyDelivery conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
+                         WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
-  // Counts the command if a split of its keyspace's only range would turn it into a transaction across ranges. The
-  // planner of splits uses that count.
-  void count_if_crossing(const CommandCall& call, bool crossed_slots, RowView::Effects written);
-  // Starts the maintenance of indexes once the batch is applied, because its writes cannot be read before that.
-  void maintain_indexes_after(uint64_t batch);
   // Sends a script that uses keys outside of its slot back to the client's node, to run as a transaction (leaving.h).
   // `reply` already says so, and gets the command appended.
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
@@ -83,7 +84,7 @@ class CommandRunner {
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
   // Makes the command wait for so much memory. It then runs again where it has run, on the loop or in the background.
-  void await_turn(WaitingCommand& waiting, uint64_t bytes);
+  void await_memory(WaitingCommand& waiting, uint64_t bytes);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
   void refuse_for_room(WaitingCommand& waiting);
   void answer(WaitingCommand& waiting, std::string_view reply);
@@ -97,23 +98,23 @@ class CommandRunner {
   }
 
  private:
-  std::optional<bool> execute_inner(const CommandCall& call, RespWriter& reply);
-  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool report(const CommandCall& call, RespWriter& reply, std::string_view text);  // Answers with `text`, as a read.
-  bool tell_read_index(const CommandCall& call, RespWriter& reply);
-  bool tell_outcome(const CommandCall& call, RespWriter& reply);
-  void count_keys(const CommandCall& call);
-  void turn_time_back();
+  // Why a new command cannot run at once. If none is set, it only waits for an earlier command on one of its keys.
+  // To follow a command, begin at execute() in replica_evaluate.cc, which lists the checks in their order.
+  struct Obstacles {
+    bool log_full, throttled, runs_long, locked;
+  };
+
+  // Puts a new command into the queue for its first obstacle, or refuses it if too many commands wait already.
+  ReplyDelivery defer(const CommandCall& call, RespWriter& reply, Obstacles obstacles);
+  ReplyDelivery evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   std::array<uint64_t, 3> index_state() const;
-  void expire_overdue(WaitingCommand& waiting, std::string_view meta_key);
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
   bool bring_up_to_date(WaitingCommand& waiting);
   void run_ready();
   void run_one(WaitingCommand& waiting);
-  void tell_of_room();
   // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.
-  bool must_hold(const CommandCall& call);
-  void resume_behind();
+  bool must_throttle(const CommandCall& call);
+  void resume_waiting_for_log();
 
   ReplicaState& replica_;
   Leadership& leadership_;
@@ -121,24 +122,26 @@ class CommandRunner {
   Evaluator evaluator_;
   ProposalBatcher batches_;
   CommandQueues queues_{replica_.options, replica_.metrics.waiting_bytes};
-  BackgroundCommands long_commands_{replica_, *this, batches_, queues_};
-  LargeWriteStager staged_rows_{replica_, *this, queues_, life_};
+  BackgroundCommands background_{replica_, *this, batches_, queues_};
+  LargeWriteStager write_stager_{replica_, *this, queues_, life_};
   RowFetcher fetcher_{replica_, *this, queues_, life_};
   TransactionParticipant participant_;
+  ActiveExpiry expiry_{replica_, *this, batches_, queues_, fetcher_};
+  InternalCommands internal_{{replica_, leadership_, *this, batches_, queues_, internal_}, life_};
   bool begun_ = false;
   std::array<uint64_t, 3>
       maintained_{};  // What index_state() returned when the host was last told to maintain indexes.
   const WaitingCommand* evaluating_ = nullptr;  // The command that is being evaluated. Null if it has not had to wait.
   const ReplyAddress* evaluating_for_ = nullptr;  // The sender of that command, also if it has not had to wait.
-  // The commands that wait for the tablet to count its keys, by their order of arrival.
-  std::map<uint64_t, OwnedCommand> counting_;
   Instant reassured_at_ = 0;
   uint64_t overdrawn_token_bytes_ = 0;  // Of tokens that were stored since the round of deletions was used up.
   bool running_ready_ = false;
   bool later_ = false;  // The ready commands go on in a later iteration of the event loop.
 };
 
-bool counts_keys(const CommandCall& call);  // Whether the tablet answers the call with its number of keys.
+// Counts the command if a split of its keyspace's only range would turn it into a transaction across ranges. The
+// planner of splits uses that count.
+void count_if_crossing(LoadSample& load, const CommandCall& call, bool crossed_slots, RowView::Effects written);
 std::string read_error_reply(const Error& error);
 
 }  // namespace cairn::server

@@ -19,7 +19,7 @@ void LargeWriteStager::begin() {
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
-    for (const LongString& text : waiting.state.chunked) runner_.long_commands().note_staged(text.rows_prefix());
+    for (const LongString& text : waiting.state.chunked) runner_.background().note_staged(text.rows_prefix());
   }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
@@ -89,12 +89,12 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) {
     write_list(batch);
     if (!CAIRN_PLANTED("bulk-rows-share-a-version")) {
-      for (const std::string& prefix : command.bulk_prefixes()) runner_.long_commands().note_staged(prefix);
+      for (const std::string& prefix : command.bulk_prefixes()) runner_.background().note_staged(prefix);
     }
   }
   batch.append(command.piece());
   replica_.admission.wrote(replica_.self, command.piece().bytes().size());
-  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));
+  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.background(), &BackgroundCommands::step));
 }
 
 void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {

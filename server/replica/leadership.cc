@@ -46,7 +46,7 @@ void Leadership::step(const consensus::Input& input) {
     if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
     const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_copies());
     transfer_ = waits ? std::optional(*transfer) : std::nullopt;
-    if (transfer_ || (!may_go && replica_.feed.succession.is_unsettled)) return;
+    if (transfer_ || (!may_go && replica_.succession.is_unsettled)) return;
   }
   replica_.log.step(input);
 }
@@ -55,7 +55,7 @@ void Leadership::step(const consensus::Input& input) {
 // over yet. A range that is closed has committed all its writes, and may propose nothing more.
 bool Leadership::prepare_feed_for_transfer() {
   if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
-  if (!directs()) return !replica_.feed.succession.is_unsettled;
+  if (!directs()) return !replica_.succession.is_unsettled;
   return prepare_feed(*runner_, true);
 }
 
@@ -78,7 +78,7 @@ void Leadership::tick() {
   if (runner_->has_ready() && leads()) replica_.touch();  // A transfer has failed.
   runner_->evaluator().vectors()->trim(replica_.loop.now());
   runner_->reassure_peers();
-  runner_->long_commands().watch_scripts();
+  runner_->background().watch_scripts();
   blocking_.expire();
 }
 
@@ -144,17 +144,17 @@ void Leadership::prepare_split() {
 
 // Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
-  if (!runner_->staged_rows().load()) return;
+  if (!runner_->write_stager().load()) return;
   if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();
   if (batches().newest() != 0 || !directs()) return;
-  const Prefixes unfinished = runner_->staged_rows().listed();
+  const Prefixes unfinished = runner_->write_stager().listed();
   give_up_pending();
   if (!directs()) return;
   runner_->begin_turn();
-  runner_->staged_rows().remove(unfinished);
+  runner_->write_stager().remove(unfinished);
   if (entry.step == ShapeEntry::Step::kSplit || entry.range.order.kind == OrderKind::kFreeze)
     (void)runner_->evaluator().write([&](RowView& rows) { indexing::drop_cut_segments(rows, entry.range); });
   batches().propose_open();

@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
-#include "server/replica/commit/feed_queue.h"
 #include "server/replica/leadership.h"
 
 namespace cairn::server {
@@ -97,7 +96,7 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
     if (!replica_.shape.feed.empty()) [[unlikely]]
-      guard_due_keys(replica_, position.time_ms);
+      replica_.due_keys.protect_from_compaction(position.time_ms);
     if (!leadership_ || entry.term != leadership_->term())
       replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
@@ -212,7 +211,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   replica_.intents.forget();
   skipped_ = false;
   follow_state();
-  if (!replica_.shape.feed.empty()) guard_due_keys(replica_, position.time_ms);
+  if (!replica_.shape.feed.empty()) replica_.due_keys.protect_from_compaction(position.time_ms);
   replica_.receipts.missed_up_to(position.index);
   replica_.write_receipts.missed_up_to(position.index);
   replica_.clock.followed(position.time_ms, replica_.loop.now());

@@ -55,7 +55,8 @@ bool is_within_bounds(const Replica& replica, const CommandCall& call) {
 }
 
 bool Replica::execute(const CommandCall& call, RespWriter& reply) {
-  if (is_within_bounds(*this, call) || convergent()) return leadership_->runner().execute(call, reply);
+  if (is_within_bounds(*this, call) || convergent())
+    return leadership_->runner().execute(call, reply) == ReplyDelivery::kWritten;
   reply.raw(kReshaped);
   return true;
 }
@@ -76,7 +77,7 @@ void Replica::receive(NodeId from, consensus::Message message) {
     leadership_->gate().note_in_memory(from, said->index);
     state_.touch();
   } else if (!applier_.installing()) {  // what is lost is sent again
-    if (const auto* asked = std::get_if<consensus::TimeoutNow>(&message)) state_.feed.succession.asked_in = asked->term;
+    if (const auto* asked = std::get_if<consensus::TimeoutNow>(&message)) state_.succession.asked_in = asked->term;
     log_.step(consensus::Received{from, std::move(message)});
   }
 }
@@ -88,7 +89,9 @@ void Replica::end_turn(bool gather) {
 
 bool Replica::has_unproposed() const { return leadership_ && leadership_->batches().has_open(); }
 
-bool Replica::expire_due(size_t keys_max) { return leadership_ && leadership_->runner().expire_due(keys_max); }
+bool Replica::expire_due(size_t keys_max) {
+  return leadership_ && leadership_->runner().expiry().delete_due_keys(keys_max);
+}
 
 bool Replica::stalled(Duration limit) { return leadership_ && leadership_->batches().stalled(limit); }
 
@@ -137,7 +140,7 @@ void note_succession(ReplicaState& replica) {
   const LogIndex first = replica.shape.begins_at.next();
   const consensus::Entry* entry = core.last_index() == first ? core.held_entry(first) : nullptr;
   const bool is_first_leader = core.last_index() < first || (entry != nullptr && entry->term == core.term());
-  Succession& succession = replica.feed.succession;
+  Succession& succession = replica.succession;
   succession.was_asked = std::exchange(succession.asked_in, {}).value != 0;
   succession.is_unsettled = !is_first_leader;
 }
@@ -146,8 +149,7 @@ void note_succession(ReplicaState& replica) {
 void Replica::core_changed() {
   const bool leader = core().role() == consensus::Role::kLeader;
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
-  if (Term& asked_in = state_.feed.succession.asked_in;
-      !leader && core().leader().value != 0 && core().term() > asked_in)
+  if (Term& asked_in = state_.succession.asked_in; !leader && core().leader().value != 0 && core().term() > asked_in)
     asked_in = {};  // Another replica has taken over.
   if (leader && !leadership_ && !abandoned_) {
     note_succession(state_);
@@ -172,21 +174,6 @@ void Replica::abandon() {
 void Replica::set_gate(const AckGate& gate) {
   if (log_.rule() != gate && leadership_) leadership_->gate().set_rule(gate);
   log_.set_rule(gate);
-}
-
-void Replica::compact_log(bool force, uint64_t bytes_max) {
-  if (core().log_bytes() > bytes_max) step(consensus::Compact{{}, bytes_max});
-  LogIndex up_to = tablet().flushed().index;
-  if (!force) {
-    const uint64_t limit =
-        keeps_log_ ? state_.options.snapshot_catchup_bytes : std::min(state_.options.catchup_bytes, bytes_max);
-    if (core().role() == consensus::Role::kLeader && core().log_bytes() < limit) {
-      for (const consensus::PeerStatus& peer : core().status().peers) up_to = std::min(up_to, peer.match);
-    } else if (core().role() != consensus::Role::kLeader) {
-      up_to = std::min(up_to, core().held_from().prev());  // the rest is kept for the case that this replica leads next
-    }
-  }
-  if (up_to >= core().first_index()) step(consensus::Compact{up_to});
 }
 
 void Replica::pursue(const sharding::RangeDescriptor& row) {

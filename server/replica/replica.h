@@ -8,6 +8,7 @@
 
 #include "server/call/internal_commands.h"
 #include "server/replica/commit/ack_gate.h"
+#include "server/replica/commit/log_compactor.h"
 #include "server/replica/log_applier.h"
 #include "server/replica/replica_cache.h"
 #include "storage/tablet/stats.h"
@@ -41,11 +42,10 @@ class Replica final : private LogDriverOwner {
   bool blank() const { return applier_.blank(); }
   KeyspaceId keyspace() const { return shape().keyspace_id; }
   const consensus::ReplicatedLog& core() const { return log_.core(); }
-  const consensus::EventRing& events() const { return log_.events(); }
-  void record(const consensus::ProtocolEvent& event, uint64_t count) { log_.record(event, count); }
   Instant next_deadline() const { return log_.next_deadline(); }
   storage::Tablet& tablet() { return state_.tablet; }
   LogDriver& log_driver() { return log_; }
+  LogCompactor& log_compactor() { return compactor_; }
   LogApplier& applier() { return applier_; }
   const LogApplier& applier() const { return applier_; }
   storage::WritePacer& pacer() { return pacer_; }  // the host's: by what followers say
@@ -83,8 +83,6 @@ class Replica final : private LogDriverOwner {
   // Proposes what was evaluated, unless it shall `gather` more, and asks for the read round that this turn needs.
   void end_turn(bool gather);
   bool has_unproposed() const;
-  // Everything below `position` of the shared log is durable.
-  void log_durable(LogPosition position) { log_.durable(position); }
 
   // Deletes at most `keys_max` keys that have expired, if this replica leads. True: there may be more. Cheap if none
   // has.
@@ -114,12 +112,6 @@ class Replica final : private LogDriverOwner {
   // Of the host: it will end the turn of this replica. Returns what was set before.
   bool set_touched(bool touched) { return std::exchange(touched_, touched); }
 
-  // The tablet's flushed position moved, or the log wants room (`force`). The node's memory budget may lower what the
-  // replica keeps for followers to `bytes_max`.
-  void compact_log(bool force, uint64_t bytes_max = UINT64_MAX);
-  // A follower receives a snapshot, and will need what is written meanwhile.
-  void set_keeps_log(bool keeps) { keeps_log_ = keeps; }
-
   // Orders of group 0. The leader takes the next step of the order in `row`, if one is due.
   void pursue(const sharding::RangeDescriptor& row);
   bool has_carried_out(const sharding::RangeDescriptor& row) const;
@@ -143,9 +135,9 @@ class Replica final : private LogDriverOwner {
   // A reply may end a leadership whose functions are on the stack. So only the next tick destroys it.
   std::vector<std::unique_ptr<Leadership>> ended_;
   LogApplier applier_;
+  LogCompactor compactor_{log_, state_.tablet, state_.options};
   storage::WritePacer pacer_{kMillisecond};
   bool touched_ = false;
-  bool keeps_log_ = false;
   bool abandoned_ = false;
 };
 

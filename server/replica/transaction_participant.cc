@@ -75,9 +75,9 @@ LogIndex fence_index_of(const TransactionStep& step) {
   return {in.at_end() ? 0 : in.varint()};
 }
 
-bool say(RespWriter& reply, std::string_view text) {
+ReplyDelivery say(RespWriter& reply, std::string_view text) {
   reply.raw(text);
-  return true;
+  return ReplyDelivery::kWritten;
 }
 
 NodeId origin_of(std::string_view transaction) { return {Decoder(transaction).varint()}; }
@@ -250,7 +250,7 @@ void TransactionParticipant::try_at_once(WaitingCommand& waiting) {
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   runner_.begin_turn();
-  const bool replied = lock(call, reply, nullptr);
+  const bool replied = lock(call, reply, nullptr) == ReplyDelivery::kWritten;
   if (WaitingCommand* left = queues_.find(id)) replied ? runner_.answer(*left, bytes) : runner_.finish(*left);
 }
 
@@ -268,7 +268,7 @@ bool TransactionParticipant::drain() {
 
 // ---- the steps ----
 
-bool TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   CAIRN_ASSERT_MSG(begun_, "a step runs before the intents of earlier leaders have their locks");
   if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
   const TransactionStep step = TransactionStep::of(call.argv);
@@ -289,7 +289,7 @@ bool TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply
   return say(reply, kLocksLost);
 }
 
-bool TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
   released_ = true;
   const size_t start = reply.size();
@@ -297,7 +297,7 @@ bool TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, 
 }
 
 // The origin releases its locks, or another node asks the anchor for its decision.
-bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
   if (spec == &kReleaseStep) note_script_time(step);
@@ -314,14 +314,14 @@ bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& 
   return confirm(call, reply, kStepDone, seen_batch);
 }
 
-bool TransactionParticipant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text,
-                                     uint64_t seen_batch) {
+ReplyDelivery TransactionParticipant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text,
+                                              uint64_t seen_batch) {
   const size_t start = reply.size();
   reply.raw(text);
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
 }
 
-bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
@@ -387,7 +387,7 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
 }
 
 // The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
-bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   Holder* holder = holder_of(TransactionStep::of(call.argv));
   if (holder == nullptr) return say(reply, kLocksLost);
   const size_t start = reply.size();
@@ -396,13 +396,13 @@ bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, Wa
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
     if (!CAIRN_PLANTED("follower-misses-shown-rows")) shown_batch_ = std::max(shown_batch_, result.seen_batch);
-    return true;
+    return ReplyDelivery::kWritten;
   }
   reply.rollback(start);
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const auto request = PrepareRequest::decode(step.body);
   if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits")) return say(reply, kScriptKilled);
@@ -456,7 +456,7 @@ bool TransactionParticipant::misses_index(const TransactionStep& step) {
   return false;
 }
 
-bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
@@ -472,14 +472,15 @@ bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply,
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-bool TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) {
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
   const bool changed = reply.size() > start;
   released_ = released_ || change_waiters_.any_reserved();
   replica_.touch();
-  if (changed) return true;
-  return !change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) && say(reply, kStepDone);
+  if (changed) return ReplyDelivery::kWritten;
+  return change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) ? ReplyDelivery::kDeferred
+                                                                          : say(reply, kStepDone);
 }
 
 std::string_view TransactionParticipant::renew(const TransactionStep& step) {
@@ -529,7 +530,7 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
 }
 
 // Writes go on at once. Only the answer waits until the mark is committed, and this leader is confirmed.
-bool TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
   const TransactionStep step = TransactionStep::of(call.argv);
   if (drain_time_ == 0) drains_until_ = 0;
   const Holder* holder = locks_.find(step.id);

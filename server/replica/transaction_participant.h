@@ -17,6 +17,7 @@
 // Had node 1 died before step 3, range 9 would have answered "aborted", and range 4 would have dropped the intent.
 #pragma once
 
+#include "server/replica/commit/reply_delivery.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/waiting/command_queues.h"
 #include "server/replica/waiting/key_change_waiters.h"
@@ -79,9 +80,8 @@ class TransactionParticipant {
   void hold(WaitingCommand& waiting);
   void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
-  // Runs one step of a transaction or of a cluster-wide snapshot. True: the reply was appended. False: it is delivered
-  // later.
-  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Runs one step of a transaction or of a cluster-wide snapshot.
+  ReplyDelivery evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a
   // cluster-wide snapshot.
   void note_effects(const CommandCall& call, std::string_view operations);
@@ -122,25 +122,25 @@ class TransactionParticipant {
   Instant oldest_intent(uint64_t before_order);
   bool whole_is_wanted_before(const WaitingCommand* waiting);
 
-  bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  ReplyDelivery lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
   void look_after_lock_steps(Instant now);
   void try_at_once(WaitingCommand& waiting);
   Instant last_wanted(std::string_view id, Instant arrived) const;
   bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
-  bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void note_script_time(const TransactionStep& step);
   bool misses_index(const TransactionStep& step);
-  bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool give_up_locks(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery give_up_locks(const CommandCall& call, RespWriter& reply);
   std::string_view drain_for_cut(const TransactionStep& step);
   std::string mark(const TransactionStep& step);
-  bool unmark(const CommandCall& call, RespWriter& reply);
-  bool listen(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery unmark(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery listen(const CommandCall& call, RespWriter& reply);
   std::string_view renew(const TransactionStep& step);
-  bool confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
+  ReplyDelivery confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
 
   std::string next_token();
   Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.

@@ -8,7 +8,7 @@
 #include "base/lifetime.h"
 #include "server/cluster/state/data_plane_part.h"
 #include "server/coordination/cache/size_balance.h"
-#include "server/coordination/cache/victim_walk.h"
+#include "server/coordination/cache/victim_search.h"
 #include "storage/census/row_class.h"
 
 namespace cairn::server {
@@ -19,10 +19,10 @@ class Ranges;
 class Replica;
 
 // All work happens in step(), which runs as a task of its own. So it never calls a replica that is on the stack.
-// Invariant: a range is not weighed while an eviction of its keys is unanswered or unapplied. So the freed bytes are
+// Invariant: a range is not measured while an eviction of its keys is unanswered or unapplied. So the freed bytes are
 // either in the weight or in `freed`, and never in both or neither.
 // Thread safety: on the range loop.
-class KeyspaceEvictor : DataPlanePart {
+class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
  public:
   KeyspaceEvictor(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, KeyUseTable& uses,
                   KeyspaceId keyspace)
@@ -40,74 +40,30 @@ class KeyspaceEvictor : DataPlanePart {
   bool full() const { return balance_.full(); }
 
  private:
-  // A range that is led here.
-  struct Led {
-    uint64_t serial = 0;  // Tells this entry from an earlier one of the same range, whose answers may still come.
-    Term term = {};
-    uint64_t generation = 0;
-    bool weighed = false;  // `size` is this leader's own figure.
-    bool weighing = false, evicting = false;
-    bool weighing_due = true;
-    LogIndex weighed_at = {};  // The applied index at the last weighing.
-    LogIndex evicted_at = {};  // The last eviction is applied together with this index.
-    RangeSize size = {};
-    Instant exhausted_at = 0, evicting_since = 0;
-    // These count the bytes since the last weighing began.
-    uint64_t written = 0, freed = 0;
-    RangeSize size_at_entry = {};  // The size when the walk last entered the range.
-    bool found = false;            // Since then the walk has found a key that the policy may evict.
-    std::shared_ptr<ExpiringKeys> expiring = {};
-    uint64_t expiring_at_overflow = UINT64_MAX;  // So many keys with an expiry were too many for a list.
-  };
   struct Heard {
     RangeSize size;
     Instant at = 0;
   };
-  struct HeardRanks {
-    NodeRanks node;
-    Instant at = 0;
-  };
-  // What this node knows for comparing its ranks with those of the other nodes.
-  struct Ranking {
-    std::map<NodeId, HeardRanks> heard;
-    bool changed = false;                      // The shares have to be found anew.
-    bool untold = false;                       // The other nodes lack the ranks of the last sample.
-    double own_fraction = kEvictableFraction;  // So many of the keys here are among the worst of the keyspace.
-    Instant near_limit_since = kNever;
-    // A node without a share of the excess takes a sample at each tick all the same, or its ranks would never change.
-    bool survey_due = false;
-    uint64_t sampled_at_size = 0;  // The size of the keyspace at the end of the last sample.
-  };
 
-  void wake();
-  void wake_after(Duration pause);
+  // VictimSearch::Owner
+  void wake() override;
+  void wake_after(Duration pause) override;
+  void refresh_led_ranges() override;
+  void report_soon() override { told_at_ = 0; }
+
   void step();
-  Led* led(RangeId range, uint64_t serial);
-  void follow_leaders();
-  void settle();
-  void tell_peers();
+  void update_balance();
+  void report_to_peers();
   void resume_writes(bool all);
 
-  void weigh(RangeId range, Led& own);
-  void weighed(Led& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
+  void measure_size(RangeId range, LedRange& own);
+  void record_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
 
-  bool is_ranked() const;
-  bool rerank(RankSurvey::Landmark& landmark) const;
-  NodeRanks own_ranks();
-  void share_by_ranks();
-  bool awaits_ranks() const;
-
-  void walk_on();
-  void end_sample();
-  void enter_range(RangeId range, Led& own);
-  void fetch_page(const VictimWalk::Page& wanted, uint64_t serial);
-  void take_page(RangeId range, Led& own, ExpiringKeys::Page rows, std::string after);
-  uint64_t victims_for(uint64_t bytes) const;
-
+  uint64_t estimate_victim_count(uint64_t bytes) const;
   size_t ranges_that_may_evict(uint64_t excess) const;
   void evict();
   void evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes);
-  void free_victims(const std::vector<Victim>& in_use);
+  void unblock_busy_victims(const std::vector<Victim>& in_use);
 
   Ranges& ranges_;
   RangeRouter& router_;
@@ -116,25 +72,21 @@ class KeyspaceEvictor : DataPlanePart {
   Lifetime life_;
   SizeLimit limit_;
   SizeBalance balance_;
-  std::map<RangeId, Led> led_;
+  LedRanges led_;
   std::map<RangeId, Heard> heard_;  // The last size of each range that has had another leader, or none.
   uint64_t serials_ = 0, resumptions_ = 0;
-  uint64_t written_ = 0;  // The bytes that were written since weighing was last due.
-  VictimWalk walk_;
-  bool fetching_ = false;
-  Ranking ranking_;
+  uint64_t written_ = 0;  // The bytes that were written since measuring was last due.
+  VictimSearch search_{*this, {*this, ranges_, uses_, limit_, balance_, led_, life_}};
   uint64_t large_key_bytes_ = 0;        // The size of the largest key that was written or evicted lately.
   uint64_t victim_bytes_ = UINT64_MAX;  // The mean weight of the keys of the last eviction.
-  std::vector<Victim> victims_;         // The one to go first is the last.
   RangeSizesFrame told_;
   Instant told_at_ = 0;
   bool told_no_victims_ = false;
   bool evaluating_own_ = false;  // The next write is an eviction, which adds nothing to the size.
   Instant paused_until_ = 0;     // The last eviction has achieved nothing.
   Instant held_since_ = 0;
-  bool shuns_used_ = false;  // The last victims were all in use, so the next sample ranks such keys last.
   bool woken_ = false, timer_set_ = false;
-  bool ticked_ = false, just_weighed_ = false;
+  bool ticked_ = false, just_measured_ = false;
   bool holds_ = false;    // A write may be waiting for the limit.
   bool passing_ = false;  // The writes that wait may run now, whatever the balance says.
 };

@@ -40,7 +40,7 @@ void RankSurvey::drop_victims(uint64_t rank) {
   std::erase_if(landmarks_, [&](const Landmark& one) { return one.position == position_ && one.rank >= rank; });
 }
 
-std::vector<uint64_t> RankSurvey::falling_ranks() const {
+std::vector<uint64_t> RankSurvey::ranks_descending() const {
   std::vector<uint64_t> ranks;
   ranks.reserve(landmarks_.size());
   for (const Landmark& landmark : landmarks_) ranks.push_back(landmark.rank);
@@ -49,20 +49,20 @@ std::vector<uint64_t> RankSurvey::falling_ranks() const {
 }
 
 uint64_t RankSurvey::cutoff(double fraction) const {
-  const std::vector<uint64_t> ranks = falling_ranks();
+  const std::vector<uint64_t> ranks = ranks_descending();
   const auto worst = static_cast<size_t>(std::ceil(fraction * static_cast<double>(ranks.size())));
   return ranks.empty() ? 0 : ranks[std::clamp<size_t>(worst, 1, ranks.size()) - 1];
 }
 
 std::vector<uint64_t> RankSurvey::quantiles() const {
-  const std::vector<uint64_t> ranks = falling_ranks();
+  const std::vector<uint64_t> ranks = ranks_descending();
   std::vector<uint64_t> chosen;
   for (size_t part = 0; part < kQuantiles && !ranks.empty(); ++part)
     chosen.push_back(ranks[part * ranks.size() / kQuantiles]);
   return chosen;
 }
 
-SizeBalance::Fractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers) {
+SizeBalance::ColdFractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers) {
   std::vector<std::pair<uint64_t, double>> parts;  // Each is a rank, and the bytes that it stands for.
   double all_bytes = 0;
   const auto add = [&](const NodeRanks& node) {
@@ -81,7 +81,7 @@ SizeBalance::Fractions compare_ranks(const NodeRanks& own, std::span<const NodeR
     cutoff = part->first;
     left -= part->second;
   }
-  SizeBalance::Fractions fractions{fraction_from(own, cutoff), 0};
+  SizeBalance::ColdFractions fractions{fraction_from(own, cutoff), 0};
   for (const NodeRanks& peer : peers)
     fractions.of_peers += fraction_from(peer, cutoff) * static_cast<double>(peer.bytes) / peer_bytes;
   return fractions;

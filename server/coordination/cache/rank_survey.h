@@ -43,7 +43,7 @@ class RankSurvey {
   std::vector<uint64_t> quantiles() const;
 
  private:
-  std::vector<uint64_t> falling_ranks() const;
+  std::vector<uint64_t> ranks_descending() const;
 
   std::deque<Landmark> landmarks_;  // The oldest comes first.
   uint64_t position_ = 0;
@@ -52,6 +52,6 @@ class RankSurvey {
 
 // Finds the worst kEvictableFraction of the keys of all nodes, and returns what part of each side's keys that is.
 // Requires: `peers` is not empty, and each node has bytes and ranks.
-SizeBalance::Fractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers);
+SizeBalance::ColdFractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers);
 
 }  // namespace cairn::server

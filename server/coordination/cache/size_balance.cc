@@ -21,9 +21,9 @@ uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy) {
   return is_volatile(policy) ? std::min(size.expiring, size.keys) : size.keys;
 }
 
-void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unweighed) {
+void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured) {
   limit_ = limit.max_bytes == 0 ? kLimitCounted : std::min(limit.max_bytes, kLimitCounted);
-  unweighed_ = unweighed;
+  unmeasured_ = unmeasured;
   const uint64_t before = std::exchange(size_, 0);
   double own = 0, of_peers = 0;
   keys_ = 0;
@@ -42,7 +42,7 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
   peers_can_evict_ = of_peers > 0;
   own_excess_ = own > 0 ? excess : 0;
   if (own_excess_ > 0 && of_peers > 0) {
-    const auto evicted = static_cast<double>(evicted_since_news_);
+    const auto evicted = static_cast<double>(evicted_since_report_);
     const double here = (own + evicted) * fractions_.own, there = of_peers * fractions_.of_peers;
     const double share = here > 0 ? (static_cast<double>(excess) + evicted) * here / (here + there) : 0;
     own_excess_ = share > evicted ? std::min(excess, static_cast<uint64_t>(share - evicted) + 1) : 0;
@@ -54,18 +54,18 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
 uint64_t SizeBalance::ceiling() const { return limit_ + limit_ / kSlackShare; }
 
 void SizeBalance::wrote(uint64_t bytes) {
-  unweighed_ += bytes;
+  unmeasured_ += bytes;
   credit_ -= static_cast<int64_t>(bytes);
 }
 
 void SizeBalance::let_one_write_pass() { credit_ = std::max<int64_t>(credit_, 1); }
 
 bool SizeBalance::admits() const {
-  if (lacks_victims_) return unweighed_ == 0;
-  return size_ > ceiling() ? credit_ > 0 : size_ + unweighed_ <= ceiling();
+  if (lacks_victims_) return unmeasured_ == 0;
+  return size_ > ceiling() ? credit_ > 0 : size_ + unmeasured_ <= ceiling();
 }
 
-uint64_t SizeBalance::weighing_step() const {
+uint64_t SizeBalance::bytes_between_measurements() const {
   if (lacks_victims_) return 1;
   const uint64_t room = limit_ - std::min(limit_, size_);
   return std::max(std::min(limit_ / kWeighingShare, kWeighingBytesMax), room / 4);

@@ -13,7 +13,7 @@ namespace cairn::server {
 // Returns the number of the range's keys that the policy may evict.
 uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy);
 
-// Invariant: only what was weighed makes keys go. A write that has not been weighed may have replaced a value, so it
+// Invariant: only what was measured makes keys go. A write that has not been measured may have replaced a value, so it
 // can only make other writes wait.
 class SizeBalance {
  public:
@@ -24,17 +24,17 @@ class SizeBalance {
   };
 
   // The part of its evictable bytes with which each side counts when the excess is shared.
-  struct Fractions {
+  struct ColdFractions {
     double own = 1, of_peers = 1;
   };
 
-  void set_fractions(Fractions fractions) { fractions_ = fractions; }  // They hold from the next update() on.
-  // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unweighed` is what this node's leaders have
-  // written and not weighed since. A limit of 0 admits everything.
-  void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unweighed);
+  void set_cold_fractions(ColdFractions fractions) { fractions_ = fractions; }  // They hold from the next update() on.
+  // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unmeasured` is what this node's leaders
+  // have written and not measured since. A limit of 0 admits everything.
+  void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured);
   void wrote(uint64_t bytes);
-  void evicting(uint64_t bytes) { evicted_since_news_ += bytes; }
-  void heard_news() { evicted_since_news_ = 0; }  // Another node has told its sizes.
+  void evicting(uint64_t bytes) { evicted_since_report_ += bytes; }
+  void note_peer_report() { evicted_since_report_ = 0; }  // Another node has told its sizes.
   void let_one_write_pass();
 
   uint64_t size() const { return size_; }
@@ -47,17 +47,18 @@ class SizeBalance {
   uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
   // False: writes wait. A keyspace that lacks victims admits them once no deletion can have been overlooked.
   bool admits() const;
-  uint64_t weighing_step() const;  // When so many bytes are written, the ranges are weighed before the next tick.
+  uint64_t bytes_between_measurements()
+      const;  // When so many bytes are written, the ranges are measured before the next tick.
 
  private:
   uint64_t ceiling() const;
 
   uint64_t limit_ = 0, size_ = 0, own_excess_ = 0;
-  uint64_t unweighed_ = 0, keys_ = 0, own_bytes_ = 0;
+  uint64_t unmeasured_ = 0, keys_ = 0, own_bytes_ = 0;
   bool lacks_victims_ = false, full_ = false, peers_can_evict_ = false;
-  Fractions fractions_;
+  ColdFractions fractions_;
   // Until the other nodes tell how they have evicted their shares, the rest of the excess is theirs.
-  uint64_t evicted_since_news_ = 0;
+  uint64_t evicted_since_report_ = 0;
   // Above the ceiling, writes may add half of what the size falls. So they go on after a limit was lowered by much.
   int64_t credit_ = 0;
 };

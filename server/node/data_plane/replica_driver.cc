@@ -95,7 +95,7 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
     if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
   }
   // What one of them does may write on, and inside of that more may get durable.
-  for (Replica* replica : waiting) replica->log_durable(store_.storage().log().durable());
+  for (Replica* replica : waiting) replica->log_driver().durable(store_.storage().log().durable());
   store_.storage().on_log_durable(position);
   for (const RangeId range : gathering_) {
     if (Replica* replica = store_.ranges().find(range)) touch(*replica);

@@ -52,7 +52,7 @@ ReplicaReports::ReplicaReports(const DataPlanePart& part, const Ranges& ranges, 
 }
 
 std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
-  const Replica* replica = ranges_.find(range);
+  Replica* replica = ranges_.find(range);
   if (replica == nullptr) return std::nullopt;
   const consensus::ReplicatedLog& core = replica->core();
   const bool has_terms = !replica->convergent();
@@ -65,7 +65,7 @@ std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
                        .commit = core.commit_index().value,
                        .applied = replica->applied().value,
                        .events = {}};
-  for (const consensus::EventRing::Record& record : replica->events().records())
+  for (const consensus::EventRing::Record& record : replica->log_driver().events().records())
     report.events.push_back(reported_event(record, consensus::protocol_of(replica->keyspace())));
   if (!has_terms) return report;
   for (const Term term : core.status().last_terms) {

@@ -22,7 +22,7 @@ constexpr Duration kExhaustedBeforeWarning = 10 * kSecond, kBudgetWarningEvery =
 
 // A follower that lacks what is dropped here gets a snapshot.
 void trim_log(Replica& replica, uint64_t bytes_max) {
-  replica.compact_log(false, bytes_max);
+  replica.log_compactor().compact(bytes_max);
   const consensus::ReplicatedLog& log = replica.core();
   storage::Tablet& tablet = replica.tablet();
   const bool waits_for_flush = log.held_from() > tablet.flushed().index && log.held_from() <= tablet.applied().index;

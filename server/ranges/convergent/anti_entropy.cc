@@ -5,7 +5,6 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
@@ -109,7 +108,7 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
 bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& known) const {
   if (CAIRN_PLANTED("filled-at-once")) return true;
   const ReplicaSet& replicas = range.replicas;
-  if (replicas.moving() && 2 * range.copy->replica().shape().serial < replicas.epoch) return false;
+  if (replicas.moving() && 2 * range.copy->descriptor_serial() < replicas.epoch) return false;
   size_t filled = 0;
   bool all = true, all_reached = true;
   for (const NodeId node : replicas.present) {

@@ -6,7 +6,6 @@
 #include "base/plant.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/ranges/convergent/anti_entropy.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
@@ -26,7 +25,7 @@ void for_each_leaf(uint64_t branches, Visit visit) {
 // During a move it answers only once its log has the order: from then on it refuses writes that miss the new replicas.
 void AntiEntropy::serve(ConvergentRange& range, const Note& request, const Source& source) {
   ConvergentReplica& copy = *range.copy;
-  const bool fenced = source.epoch % 2 == 1 || 2 * copy.replica().shape().serial >= source.epoch;
+  const bool fenced = source.epoch % 2 == 1 || 2 * copy.descriptor_serial() >= source.epoch;
   const size_t first = request.number / (Tree::kLeaves + 1), end = request.number % (Tree::kLeaves + 1);
   if (!copy.surveyed() || !fenced || (request.kind == Note::Kind::kRows && first >= end))
     return exchange_.answer(source, request.id, {});

@@ -126,7 +126,7 @@ void ConvergentRangeTable::tick() {
 // ---- quorums ----
 
 void ConvergentRangeTable::record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
-  if (const ConvergentReplica* copy = copy_of(id)) copy->replica().record(event, count);
+  if (const ConvergentReplica* copy = copy_of(id)) copy->replica().log_driver().record(event, count);
 }
 
 bool ConvergentRangeTable::in_other_site(RangeId id, NodeId node) const {

@@ -81,6 +81,10 @@ size_t ConvergentReplica::Survey::leaf_of(std::string_view row_key) const {
   return std::min<size_t>((position - first) / leaf_width, MerkleTree::kLeaves - 1);
 }
 
+KeyspaceId ConvergentReplica::keyspace() const { return replica_.keyspace(); }
+
+uint64_t ConvergentReplica::descriptor_serial() const { return replica_.shape().serial; }
+
 void ConvergentReplica::Survey::note_dead(size_t leaf, uint64_t at_ms) {
   if (dead_at.empty()) dead_at.assign(MerkleTree::kLeaves, kNeverMs);
   dead_at[leaf] = std::min(dead_at[leaf], at_ms);

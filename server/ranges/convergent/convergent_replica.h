@@ -45,6 +45,8 @@ class ConvergentReplica : DataPlanePart {
   void end();  // Fails the large changes that wait. Call it after Replica::abandon().
 
   Replica& replica() const { return replica_; }
+  KeyspaceId keyspace() const;
+  uint64_t descriptor_serial() const;  // The serial number of the range descriptor that this replica has applied.
   uint64_t actor() const { return actor_; }
   bool open() const;  // Whether the replica accepts reads and writes of its rows.
   // Whether the replica is complete: it has every write for whose quorum it was counted. A new or damaged one is not.

@@ -7,7 +7,6 @@
 #include "base/plant.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/ranges/convergent/values/versioned_row.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
@@ -125,7 +124,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
   const auto holder = std::ranges::find_if(local, [&](RangeId id) {
     const ConvergentReplica& copy = *ranges_.copy_of(id);
     const auto stored = copy.hints().find(range.id);
-    return copy.surveyed() && copy.replica().keyspace() == range.keyspace &&
+    return copy.surveyed() && copy.keyspace() == range.keyspace &&
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
   });
   if (holder == local.end()) return exchange_.answer(source, request.id, {});
@@ -147,7 +146,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
 bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
   return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
            const ConvergentReplica& copy = *ranges_.copy_of(id);
-           return copy.replica().keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
+           return copy.keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
          });
 }
 

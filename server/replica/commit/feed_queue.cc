@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/commands/rows/row_class.h"
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/evaluation/pending_effects.h"
 #include "sharding/slot.h"
@@ -28,12 +27,6 @@ constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of t
 constexpr uint64_t kPacedShare = 16, kLeastPacedShare = 512;
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
-constexpr Duration kRecheckAfter = kSecond;
-constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
-constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
-constexpr size_t kSweptAtOnce = 200;
-constexpr Duration kDueSweepPause = 5 * kMillisecond;
-constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
 }  // namespace
@@ -160,7 +153,7 @@ void FeedQueue::seal(std::string& payload) {
     rows.put(row_key, value);
   }
   open_bytes_ = 0;
-  if (has_failover_gap_) replica_.feed.succession.is_unsettled = false;
+  if (has_failover_gap_) replica_.succession.is_unsettled = false;
   payload += rows.bytes();
   replica_.host.publish_feed(replica_.range, false);
 }
@@ -171,7 +164,7 @@ bool FeedQueue::prepare(bool hands_over) {
   follow();
   if (stored_ == Stored::kUnknown) load();
   if (stored_ < Stored::kOutdated) return false;
-  if (replica_.feed.succession.is_unsettled && !has_failover_gap_) settle_succession();
+  if (replica_.succession.is_unsettled && !has_failover_gap_) settle_succession();
   const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
   const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
   const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
@@ -190,9 +183,9 @@ bool FeedQueue::prepare(bool hands_over) {
 // whose transfer has failed goes on behind its flag. So only the request and the flag together prove a transfer.
 // The stored flag also tells of the durability, because a node that has just started may not know that yet.
 void FeedQueue::settle_succession() {
-  const bool was_transfer = replica_.feed.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
+  const bool was_transfer = replica_.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
   if (!feed_.is_on() || was_transfer || (!is_weak_ && (saved_flags_ & kWasWeak) == 0)) {
-    replica_.feed.succession.is_unsettled = false;
+    replica_.succession.is_unsettled = false;
     return;
   }
   // seal() settles it, so the gap is written again if the open batch is given up.
@@ -369,78 +362,6 @@ const char* FeedQueue::check_invariants() const {
   uint64_t bytes = 0;
   for (const Queue& queue : queues_) bytes += queue.bytes;
   return bytes == inherited_bytes_ ? nullptr : "the size of the inherited queues is not the sum of their sizes";
-}
-
-// ---- expired keys ----
-
-namespace {
-bool has_feed(const ReplicaState& replica) { return Feed::decode(replica.shape.feed).is_on(); }
-bool is_leader(const ReplicaState& replica) { return replica.core().role() == consensus::Role::kLeader; }
-
-void keep_due_keys(ReplicaState& replica, Duration time) {
-  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, replica.loop.now() + time);
-  replica.tablet.keep_expired(true);
-}
-
-// The tablet has reported these rows as due by `due_by_ms`. It reports a row with a later expiry again by itself.
-void recheck(ReplicaState& replica, std::vector<std::string> row_keys, uint64_t due_by_ms) {
-  if (row_keys.empty() || !has_feed(replica)) return;
-  const auto look = [&replica, due_by_ms](const std::vector<std::string>& keys,
-                                          const Result<storage::FetchResult>& result) {
-    const uint64_t by_ms = std::min(due_by_ms, replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
-    std::vector<std::string> due;
-    for (size_t i = 0; i < keys.size(); ++i) {
-      const uint64_t expiry_ms = !result           ? by_ms
-                                 : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
-                                                   : 0;
-      if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
-    }
-    if (due.empty()) return;
-    keep_due_keys(replica, kOverdueMs * kMillisecond);
-    if (!result || !is_leader(replica)) return recheck(replica, std::move(due), due_by_ms);
-    replica.due_keys.insert(replica.due_keys.end(), due.begin(), due.end());
-    replica.touch();
-  };
-  replica.loop.run_after(kRecheckAfter, replica.life.guard([&replica, look, keys = std::move(row_keys)] {
-    replica.tablet.fetch({keys, {}, nullptr},
-                         replica.life.guard([look, keys](Result<storage::FetchResult> result) { look(keys, result); }));
-  }));
-}
-
-// A tablet goes on to call a row due after its leader has deleted it. So a follower takes such rows and checks them.
-// The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
-void sweep_due_keys(ReplicaState& replica) {
-  keep_due_keys(replica, kKeptForSweep);
-  replica.loop.run_after(kDueSweepPause, replica.life.guard([&replica] {
-    const bool has_found_key = replica.feed.keeps_due_until > replica.loop.now() + kKeptForSweep;
-    if (has_found_key || is_leader(replica) || !has_feed(replica)) return;
-    const uint64_t time_ms = replica.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
-    std::vector<std::string> row_keys;
-    const bool has_more = replica.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
-    has_more ? sweep_due_keys(replica) : keep_due_keys(replica, kKeptForSweep);
-    recheck(replica, std::move(row_keys), due_by_ms);
-  }));
-}
-}  // namespace
-
-// The rows of tokens expire too, and only compactions drop those. So a tablet keeps what has expired only while a key
-// may be overdue.
-void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
-  if (!has_feed(replica)) {
-    if (std::exchange(replica.feed.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
-    return;
-  }
-  const Instant now = replica.loop.now();
-  const bool is_checking = now < replica.feed.keeps_due_until;
-  const bool is_overdue = !CAIRN_PLANTED("feed-follower-drops-due-key") &&
-                          (is_checking || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
-  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, now);
-  replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
-  if (is_overdue && !is_checking && !is_leader(replica)) sweep_due_keys(replica);
-}
-
-void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) {
-  recheck(replica, std::move(row_keys), replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
 }
 
 }  // namespace cairn::server

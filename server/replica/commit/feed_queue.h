@@ -141,11 +141,4 @@ class FeedQueue {
   std::array<Trouble, 2> troubles_;
 };
 
-// Keeps compactions from dropping a key of a keyspace with a feed before its event `expired` is committed. Every
-// replica calls it before it applies an entry of this time.
-void guard_due_keys(ReplicaState& replica, uint64_t time_ms);
-// The tablet reports an expired key only once, and the command that deletes it may be lost. This looks at the rows
-// again later, until they are gone or their keys are among the due ones again.
-void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys);
-
 }  // namespace cairn::server

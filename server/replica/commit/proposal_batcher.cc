@@ -87,8 +87,8 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
 }
 
 // Decides what the reply of a command without effects waits for.
-bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
-                                  uint64_t seen_batch, Notices notices) {
+ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start,
+                                           uint64_t order, uint64_t seen_batch, Notices notices) {
   if (call.target.wants_receipt)
     seen_batch =
         std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
@@ -115,9 +115,9 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
     trace_read(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {
     replica_.metrics.reads_by_lease.add_owned();
-    return true;
+    return ReplyDelivery::kWritten;
   }
-  if (CAIRN_PLANTED("uncommitted-read")) return true;
+  if (CAIRN_PLANTED("uncommitted-read")) return ReplyDelivery::kWritten;
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (round == 0) {
     gate_.add_read(call, text, order, seen_batch, evaluator_.pending().batch_number());
@@ -131,7 +131,7 @@ bool ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, si
     gate_.add(std::move(parked), waits ? seen_batch : 0);
   }
   reply.give_back(reply_start);
-  return false;
+  return ReplyDelivery::kDeferred;
 }
 
 // A write that has changed nothing gets a receipt too, so that it is not repeated behind a later one. If it has sent
@@ -153,14 +153,14 @@ void ProposalBatcher::force_entry() {
   if (!has_open()) evaluator_.write([](RowView& rows) { rows.remove(kProbeRow); });
 }
 
-bool ProposalBatcher::repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply) {
+ReplyDelivery ProposalBatcher::repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply) {
   const size_t start = reply.size();
   reply.bulk(first_reply);
   const Durability mode = gate_.rule().mode_for(call.target.consistency, true);
-  if (mode != Durability::kAll && mode != Durability::kSemiSync) return true;
+  if (mode != Durability::kAll && mode != Durability::kSemiSync) return ReplyDelivery::kWritten;
   repeat(call, {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
   reply.rollback(start);
-  return false;
+  return ReplyDelivery::kDeferred;
 }
 
 // The reply tells of a write, so it waits for the same durability as the first one.

@@ -8,6 +8,7 @@
 
 #include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/replica_state.h"
+#include "server/replica/commit/reply_delivery.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/evaluation/evaluator.h"
 
@@ -37,14 +38,14 @@ class ProposalBatcher {
   // Moves the reply of a write, which is `reply` from `reply_start` on, into the ReplyGate until the open batch
   // commits.
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
-  // Decides whether the reply of a command that wrote nothing must wait. True: it need not, and stays in `reply`.
-  // False: the bytes from `reply_start` on were moved into the ReplyGate.
-  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
-                   uint64_t seen_batch = 0, Notices notices = {});
+  // Decides whether the reply of a command that wrote nothing must wait. If so, the bytes from `reply_start` on
+  // are moved into the ReplyGate.
+  ReplyDelivery settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
+                            uint64_t seen_batch = 0, Notices notices = {});
   // Answers a repeated blocking command with the reply that was recorded at its first run.
   void repeat(const CommandCall& call, const Receipt& receipt);
-  // Answers a kOutcomeCommand about a write that is applied. True: the answer waits for nothing, and is in `reply`.
-  bool repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
+  // Answers a kOutcomeCommand about a write that is applied. The answer may have to wait for more replicas.
+  ReplyDelivery repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
   // Queues the pub/sub messages and cache invalidations of a command whose operations are in the open batch, or become
   // the next batch.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);

@@ -106,7 +106,7 @@ class ReplicaHost {
   // Asks the host to call end_turn() on the replica at the end of this event loop iteration, in the order of the
   // ranges.
   virtual void touch(Replica& replica) = 0;
-  // Asks for one call of Replica::log_durable(), when more of the log is durable.
+  // Asks for one call of LogDriver::durable(), when more of the log is durable.
   virtual void await_log(Replica& replica) = 0;
   virtual std::shared_ptr<const SubscriberCounts> audience() const = 0;
   // Sends messages and invalidations to their listeners, in the order of the calls. `client_node` has the connection

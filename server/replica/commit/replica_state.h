@@ -9,6 +9,7 @@
 #include "base/lifetime.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/commands/rows/retention.h"
+#include "server/replica/commit/due_keys.h"
 #include "server/replica/commit/load_sample.h"
 #include "server/replica/commit/log_driver.h"
 #include "server/replica/commit/range_clock.h"
@@ -31,13 +32,6 @@ struct Succession {
   Term asked_in = {};         // The leader of this term has asked the replica to take over.
   bool was_asked = false;     // The leadership stems from such a request.
   bool is_unsettled = false;  // The log had an earlier leader, and the feed has not drawn its conclusion yet.
-};
-
-// What a feed keeps in a replica beyond one leadership.
-struct ReplicaFeedState {
-  Succession succession;
-  // Until then a key that the tablet has reported as due may still be there. 0: no feed guards the due keys.
-  Instant keeps_due_until = 0;
 };
 
 struct ReplicaState {
@@ -80,9 +74,8 @@ struct ReplicaState {
   KeyUses uses = {};
   std::weak_ptr<ExpiringKeys> expiring_keys = {};  // The keyspace's evictor owns them, if it needs them.
   Intents intents{shape.keyspace_id};
-  // The meta row keys of expired keys that are not deleted yet. The tablet reports each of them only once.
-  std::vector<std::string> due_keys = {};
-  ReplicaFeedState feed = {};
+  DueKeys due_keys{*this};
+  Succession succession = {};
   LoadSample load = {};
   bool copies_full = false;  // So many other replicas have a full disk that no write would commit.
   Instant served_at = 0;     // When the lease was last checked for a read.

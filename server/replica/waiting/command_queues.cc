@@ -78,7 +78,7 @@ void CommandQueues::remove(WaitingCommand& waiting) {
 CommandQueues::Commands CommandQueues::take_all() {
   recount(bytes_, 0);
   ready_.clear();
-  for_memory_.clear();
+  for_admission_.clear();
   for_log_.clear();
   for_lock_.clear();
   return std::exchange(commands_, {});
@@ -106,7 +106,8 @@ WaitingCommand* CommandQueues::release(WaitsFor reason) {
 }
 
 void CommandQueues::rotate_held(size_t count) {
-  if (count < for_memory_.size()) std::ranges::rotate(for_memory_, for_memory_.begin() + static_cast<ptrdiff_t>(count));
+  if (count < for_admission_.size())
+    std::ranges::rotate(for_admission_, for_admission_.begin() + static_cast<ptrdiff_t>(count));
 }
 
 std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by, bool is_paced) {
@@ -114,7 +115,8 @@ std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by, boo
   std::set<std::pair<NodeId, uint64_t>> connections;
   std::vector<ReplyTarget> targets;
   for (const auto& [id, waiting] : commands_) {
-    moves = moves || waiting.detached || waiting.awaits_turn || waiting.waits_for == WaitsFor::kLock;
+    moves = moves || waiting.detached || waiting.waits_for == WaitsFor::kMemoryBudget ||
+            waiting.waits_for == WaitsFor::kScriptThread || waiting.waits_for == WaitsFor::kLock;
     const ReplyTarget& target = waiting.command.target();
     if (target.kind == ReplyTarget::Kind::kPeer && waiting.arrived <= arrived_by &&
         connections.emplace(target.node, target.session()).second)
@@ -126,13 +128,13 @@ std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by, boo
 
 std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) const {
   const bool any_gone = std::ranges::any_of(clients, [](const auto& client) { return client.second; });
-  if (for_memory_.empty() && !any_gone) return {};
+  if (for_admission_.empty() && !any_gone) return {};
   std::vector<uint64_t> ids;
   std::set<std::string_view> held_keys;  // of held commands, and of those behind them
   for (const auto& [id, waiting] : commands_) {
     const std::vector<std::string>& keys = keys_.keys(id);
-    const bool held = waiting.waits_for == WaitsFor::kMemory ||
-                      (waiting.waits_for == WaitsFor::kLog && !for_memory_.empty()) ||
+    const bool held = waiting.waits_for == WaitsFor::kAdmission ||
+                      (waiting.waits_for == WaitsFor::kLog && !for_admission_.empty()) ||
                       std::ranges::any_of(keys, [&](const std::string& key) { return held_keys.contains(key); });
     if (held) held_keys.insert(keys.begin(), keys.end());
     const ReplyTarget& target = waiting.command.target();
@@ -146,7 +148,7 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
 
 void CommandQueues::forget_removed() {
   const auto removed = [&](uint64_t id) { return !commands_.contains(id); };
-  erase_if(for_memory_, removed);
+  erase_if(for_admission_, removed);
   erase_if(for_log_, removed);
 }
 

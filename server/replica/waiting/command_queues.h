@@ -20,11 +20,18 @@ class DetachedCommand;
 // What a command waits for, apart from the earlier commands that share a key with it.
 enum class WaitsFor : uint8_t {
   kNothing,
-  kRows,    // Rows have to come from the disk, or the command runs in the background.
-  kMemory,  // Flushes lag, so memory is short. Writes also wait here for eviction, and for a feed.
-  kLog,     // Too much is proposed and not committed.
-  kChunks,  // The command's long strings are on their way into the log.
-  kLock,    // A transaction across ranges holds a key of the command, or a cut or a long script holds all writes.
+  // Each of these three has a queue in CommandQueues.
+  kAdmission,  // Writes are throttled, because memory is short or because flushes, eviction or the change feed lag.
+  kLog,        // Too much of the log is proposed and not committed.
+  kLock,       // A transaction across ranges holds one of its keys, or a consistent snapshot or long script all writes.
+  // In the other states, a callback continues the command.
+  kRows,           // Rows have to be read from disk.
+  kChunks,         // The command's long strings are being written to the log.
+  kBatch,          // The writes evaluated so far have to be applied to the tablet. Then the command runs again.
+  kMemoryBudget,   // The node's MemoryBudget has to grant the memory that the evaluation needs.
+  kScriptThread,   // A thread for long scripts has to become free.
+  kBackground,     // BackgroundCommands evaluates the command, or proposes its effects.
+  kNextIteration,  // The command continues in the next iteration of the event loop, after its caller has returned.
 };
 
 struct WaitingCommand {
@@ -42,7 +49,6 @@ struct WaitingCommand {
   bool proposed = false;                      // The effects of the background evaluation are in the log.
   bool maps_databases = false;  // The background evaluation writes the row that maps the numbers of databases.
   bool only_reads = false;      // The evaluation on the loop has written nothing, not even for an expired key.
-  bool awaits_turn = false;     // The command waits for room in the node's MemoryBudget, or for a thread.
   bool lists_keys = false;      // A run of the command has listed keys.
   bool met_lock = false;        // The command is already counted in the metric of lock waits.
   // Further keys that the command needs because of compaction rules of time series, or of the patterns of SORT. It
@@ -52,7 +58,7 @@ struct WaitingCommand {
   MemoryReservation fetched_memory;  // Counts the rows that were fetched for the command, if they are many.
 };
 
-// Invariant: a command is in at most one of the queues for memory, the log and locks, and its `waits_for` names that
+// Invariant: a command is in at most one of the queues for admission, the log and locks, and its `waits_for` names that
 // queue.
 // Invariant: an id is never used again. So a list of ids may safely name commands that have left.
 class CommandQueues {
@@ -107,16 +113,16 @@ class CommandQueues {
   // any_ready().
   WaitingCommand* take_ready();
 
-  // Puts the command at the end of the queue for `reason`, which is kMemory, kLog or kLock. Requires: the command waits
-  // for nothing else.
+  // Puts the command at the end of the queue for `reason`, which is kAdmission, kLog or kLock. Requires: the command
+  // waits for nothing else.
   void hold(WaitingCommand& waiting, WaitsFor reason);
   size_t held(WaitsFor reason) const {
-    return (reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_).size();
+    return (reason == WaitsFor::kAdmission ? for_admission_ : reason == WaitsFor::kLog ? for_log_ : for_lock_).size();
   }
   // Ends the wait of the first command in the queue for `reason`. Null: that command was removed meanwhile. Requires
   // held(reason) > 0.
   WaitingCommand* release(WaitsFor reason);
-  // Moves the first `count` writes that wait for memory behind the others.
+  // Moves the first `count` writes that wait for admission behind the others.
   void rotate_held(size_t count);
 
   // Returns one command of each connection of another node that has waited since `arrived_by`. Returns none if the
@@ -125,15 +131,15 @@ class CommandQueues {
   std::vector<ReplyTarget> moving_for_peers(Instant arrived_by, bool is_paced = false);
 
   // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
-  // only closed its side, these are its commands that wait for memory, for the log while others wait for memory, or
-  // behind such a command. If it is gone, they are all its commands that have written nothing.
+  // only closed its side, these are its commands that wait for admission, for the log while others wait for admission,
+  // or behind such a command. If it is gone, they are all its commands that have written nothing.
   std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
-  // Drops the ids of removed commands from the queues for memory and the log. Until then held() counts them.
+  // Drops the ids of removed commands from the queues for admission and the log. Until then held() counts them.
   void forget_removed();
 
  private:
   LazyQueue<uint64_t>& line(WaitsFor reason) {
-    return reason == WaitsFor::kMemory ? for_memory_ : reason == WaitsFor::kLog ? for_log_ : for_lock_;
+    return reason == WaitsFor::kAdmission ? for_admission_ : reason == WaitsFor::kLog ? for_log_ : for_lock_;
   }
   void recount(uint64_t before, uint64_t after);
 
@@ -144,7 +150,7 @@ class CommandQueues {
   bool moved_ = false;  // A command has left since moving_for_peers() was last called.
   Commands commands_;
   KeyQueues keys_;
-  LazyQueue<uint64_t> ready_, for_memory_, for_log_, for_lock_;
+  LazyQueue<uint64_t> ready_, for_admission_, for_log_, for_lock_;
 };
 
 }  // namespace cairn::server

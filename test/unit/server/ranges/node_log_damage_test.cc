@@ -187,7 +187,7 @@ TEST_CASE("a damaged manifest costs a node its SSTables, and the others have the
   t.write("b");
   t.flush();
   for (HarnessNode* n : t.nodes) {
-    for (const auto& [range, replica] : n->node->replicas()) replica->compact_log(true);
+    for (const auto& [range, replica] : n->node->replicas()) replica->log_compactor().discard_all_flushed();
   }
   t.write("c");
   t.stop();
@@ -220,7 +220,7 @@ TEST_CASE("a node without others keeps what a damaged manifest named, and serves
   CHECK(got == "+OK\r\n");
   for (const auto& [range, replica] : n->node->replicas()) replica->tablet().flush();
   h.run_for(kSecond);
-  for (const auto& [range, replica] : n->node->replicas()) replica->compact_log(true);
+  for (const auto& [range, replica] : n->node->replicas()) replica->log_compactor().discard_all_flushed();
   h.run_for(kSecond);
   h.stop("one:7379");
   const auto files = *h.fs.list("one/sst");

@@ -35,11 +35,11 @@ TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is
 
 TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those that were not tried") {
   WaitingCommand &large = *add("a"), &small = *add("b");
-  queues.hold(large, WaitsFor::kMemory);
-  queues.hold(small, WaitsFor::kMemory);
-  queues.hold(*queues.release(WaitsFor::kMemory), WaitsFor::kMemory);
+  queues.hold(large, WaitsFor::kAdmission);
+  queues.hold(small, WaitsFor::kAdmission);
+  queues.hold(*queues.release(WaitsFor::kAdmission), WaitsFor::kAdmission);
   queues.rotate_held(1);
-  CHECK(queues.release(WaitsFor::kMemory) == &large);
+  CHECK(queues.release(WaitsFor::kAdmission) == &large);
   CHECK(runs(large));
   CHECK_FALSE(runs(small));
 }
@@ -58,7 +58,7 @@ TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their limit, a
 
 TEST_CASE_METHOD(QueuesFixture,
                  "a closed client abandons what is held, and one that is gone all that has not written") {
-  queues.hold(*add("held", 2), WaitsFor::kMemory);
+  queues.hold(*add("held", 2), WaitsFor::kAdmission);
   const uint64_t behind = add("held")->id;
   WaitingCommand& cold = *add("cold");
   cold.waits_for = WaitsFor::kRows;

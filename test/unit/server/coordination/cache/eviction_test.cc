@@ -34,7 +34,7 @@ TEST_CASE("a node evicts its share of the excess, and no more until it hears of 
   balance.evicting(201);
   set_ranges(balance, kLruLimit, {sized_range(799), sized_range(3000, SizeLeader::kPeer)});
   CHECK(balance.own_excess() == 0);
-  balance.heard_news();
+  balance.note_peer_report();
   set_ranges(balance, kLruLimit, {sized_range(799), sized_range(3000, SizeLeader::kPeer)});
   CHECK(balance.own_excess() == 126);
 }
@@ -177,11 +177,11 @@ TEST_CASE("a node with only good keys leaves the excess to the others") {
   const NodeRanks good{1000, {40, 30, 20, 10}}, bad{1000, {900, 800, 700, 600}};
   SizeBalance balance;
   for (const bool is_good : {true, false}) {
-    balance.set_fractions(compare_ranks(is_good ? good : bad, std::array{is_good ? bad : good}));
+    balance.set_cold_fractions(compare_ranks(is_good ? good : bad, std::array{is_good ? bad : good}));
     set_ranges(balance, kLruLimit, {sized_range(2000), sized_range(2000, SizeLeader::kPeer)});
     CHECK(balance.own_excess() == (is_good ? 0 : 800));
   }
-  const SizeBalance::Fractions alike = compare_ranks(bad, std::array{bad, bad});
+  const SizeBalance::ColdFractions alike = compare_ranks(bad, std::array{bad, bad});
   CHECK((alike.own > 0 && alike.own == alike.of_peers));
   const EvictionRanksFrame told{{3}, 2, bad};
   const std::string frame = told.encode();

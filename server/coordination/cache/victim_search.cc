@@ -1,0 +1,236 @@
+#include "server/coordination/cache/victim_search.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/memory_budget.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/eviction.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/evaluation/key_use_table.h"
+#include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr uint64_t kWalkPageBytesMax = 1U << 20U;
+constexpr uint64_t kRankedKeysMin = 256;                   // A smaller keyspace is judged by single samples.
+constexpr Duration kRanksAwaitedMax = 200 * kMillisecond;  // A node of an earlier version never tells its ranks.
+// A range gets a list of its expiring keys if it has so many keys, and so many of them for each one that expires.
+constexpr uint64_t kListedFromKeys = 512, kListedFromKeysPerExpiring = 8;
+constexpr uint64_t kListsShareOfBudget = 64, kListsBytesMax = 64U << 20U;
+constexpr size_t kUsesPrefetchedAhead = 8;  // Each key of a sample has its use in another line of the cache.
+}  // namespace
+
+VictimSearch::VictimSearch(const DataPlanePart& part, const Parts& parts)
+    : DataPlanePart(part),
+      owner_(parts.owner),
+      ranges_(parts.ranges),
+      uses_(parts.uses),
+      limit_(parts.limit),
+      balance_(parts.balance),
+      led_(parts.led),
+      life_(parts.life) {}
+
+void VictimSearch::restart() {
+  victims_.clear();
+  walk_ = {};
+  ranking_ = {};
+  for (auto& [range, own] : led_) {
+    own.size.exhausted = false;
+    own.expiring.reset();
+  }
+}
+
+// ---- ranks ----
+
+void VictimSearch::take_peer_ranks(NodeId from, const EvictionRanksFrame& frame) {
+  ranking_.heard.erase(from);
+  if (frame.policy == static_cast<uint8_t>(limit_.policy) && frame.node.bytes > 0 && !frame.node.ranks.empty())
+    ranking_.heard[from] = {frame.node, loop_.now()};
+  ranking_.changed = true;
+}
+
+std::string VictimSearch::take_ranks_frame(KeyspaceId keyspace) {
+  ranking_.unsent = false;
+  if (!is_ranked() || !walk_.is_surveyed() || !balance_.peers_can_evict()) return "";
+  return EvictionRanksFrame{keyspace, static_cast<uint8_t>(limit_.policy), own_ranks()}.encode();
+}
+
+void VictimSearch::plan_survey(bool is_tick) {
+  const bool surveys = is_ranked() && balance_.is_near_limit();
+  if (!surveys && ranking_.near_limit_since != kNever) walk_.forget_survey();
+  ranking_.near_limit_since = surveys ? std::min(ranking_.near_limit_since, loop_.now()) : kNever;
+  ranking_.survey_due =
+      surveys && (ranking_.survey_due || !walk_.is_surveyed() ||
+                  (is_tick && balance_.peers_can_evict() && balance_.size() != ranking_.sampled_at_size));
+}
+
+// False: each sample is judged by itself, and the excess is shared by bytes alone.
+bool VictimSearch::is_ranked() const {
+  const bool random = !tracks_uses(limit_.policy) && limit_.policy != EvictionPolicy::kVolatileTtl;
+  return !random && balance_.keys() >= kRankedKeysMin;
+}
+
+// False: the key's range is led here no longer.
+bool VictimSearch::rerank(RankSurvey::Landmark& landmark) const {
+  Replica* replica = led_.contains(landmark.range) ? ranges_.find(landmark.range) : nullptr;
+  if (replica != nullptr && tracks_uses(limit_.policy))
+    landmark.rank = eviction_rank(limit_.policy, replica->cache().use_of(landmark.use_hash), 0, 0) | 1U;
+  return replica != nullptr;
+}
+
+// A node whose worst keys are all in use has no ranks, or the others would leave the whole excess to it.
+NodeRanks VictimSearch::own_ranks() {
+  if (avoids_busy_keys_ || !walk_.is_surveyed()) return {};
+  walk_.survey().refresh([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
+  return {balance_.own_evictable_bytes(), walk_.survey().quantiles()};
+}
+
+void VictimSearch::share_by_ranks(bool is_tick) {
+  if (!std::exchange(ranking_.changed, false) && !is_tick) return;
+  const Instant now = loop_.now();
+  std::erase_if(ranking_.heard, [now](const auto& heard) { return now >= heard.second.at + kSizeSilentAfter; });
+  const NodeRanks own = is_ranked() && !ranking_.heard.empty() ? own_ranks() : NodeRanks();
+  if (own.bytes == 0 || own.ranks.empty()) {
+    ranking_.own_fraction = kEvictableFraction;
+    return balance_.set_cold_fractions({});
+  }
+  std::vector<NodeRanks> peers;
+  for (const auto& [node, heard] : ranking_.heard) {
+    NodeRanks& peer = peers.emplace_back(heard.node);
+    // The lowest bits of such a rank are the key's idle time, which has grown since.
+    const uint64_t aged_ms = tracks_uses(limit_.policy) ? (now - heard.at) / kMillisecond : 0;
+    for (uint64_t& rank : peer.ranks) rank += aged_ms;
+  }
+  const SizeBalance::ColdFractions fractions = compare_ranks(own, peers);
+  ranking_.own_fraction = fractions.own;
+  balance_.set_cold_fractions(fractions);
+}
+
+bool VictimSearch::awaits_peer_ranks() const {
+  return ranking_.near_limit_since != kNever && walk_.is_surveyed() && balance_.peers_can_evict() &&
+         ranking_.heard.empty() && loop_.now() < ranking_.near_limit_since + kRanksAwaitedMax;
+}
+
+// ---- the walk ----
+
+void VictimSearch::advance(uint64_t victims_wanted) {
+  if (fetching_) return;
+  const auto is_listed = [](const LedRange& own) { return own.expiring != nullptr && own.expiring->is_complete(); };
+  std::vector<VictimWalk::Range> ranges;
+  for (const auto& [range, own] : led_) {
+    if (evictable_keys(own.size, limit_.policy) > 0)
+      ranges.push_back({range, is_listed(own) ? own.expiring->size() : own.size.keys});
+  }
+  const std::optional<VictimWalk::Page> page = walk_.next_page(ranges, victims_wanted);
+  if (!page) return end_sample();
+  LedRange& own = led_.at(page->range);
+  if (page->after.empty()) enter_range(page->range, own);
+  if (!is_listed(own)) return fetch_page(*page, own.serial);
+  ExpiringKeys::Page rows = own.expiring->page_after(page->after, page->rows_max);
+  std::string after = rows.size() == page->rows_max ? rows.back().first : "";
+  take_page(page->range, own, std::move(rows), std::move(after));
+}
+
+void VictimSearch::end_sample() {
+  ranking_.survey_due = false;
+  ranking_.sampled_at_size = balance_.size();
+  if (is_ranked() && (!walk_.is_surveyed() || balance_.own_excess() == 0)) {
+    const bool was_surveyed = walk_.is_surveyed();
+    walk_.survey_sample();
+    ranking_.changed = ranking_.unsent = true;
+    if (walk_.is_surveyed() && !was_surveyed) owner_.report_soon();  // The other nodes may be waiting for these ranks.
+    return owner_.wake();
+  }
+  const bool by_survey = is_ranked() && !avoids_busy_keys_;
+  const bool had_keys = walk_.has_sample();
+  victims_ = by_survey
+                 ? walk_.take_among_worst(ranking_.own_fraction, [this](auto& landmark) { return rerank(landmark); })
+                 : walk_.take_worst();
+  ranking_.changed = ranking_.changed || by_survey;
+  had_keys ? owner_.wake() : owner_.wake_after(kEvictionPause);
+}
+
+void VictimSearch::enter_range(RangeId range, LedRange& own) {
+  own.size_at_entry = own.size;
+  own.found = false;
+  if (own.expiring != nullptr && own.expiring->overflowed()) own.expiring_at_overflow = own.size.expiring;
+  if (own.expiring != nullptr && own.expiring->is_complete()) return;
+  own.expiring.reset();
+  if (!is_volatile(limit_.policy) || own.size.keys < kListedFromKeys ||
+      own.size.expiring > std::min(own.size.keys / kListedFromKeysPerExpiring, own.expiring_at_overflow / 2))
+    return;
+  const uint64_t bytes_max = std::min(node_.memory->total() / kListsShareOfBudget, kListsBytesMax) / led_.size();
+  own.expiring = std::make_shared<ExpiringKeys>(bytes_max);
+  ranges_.find(range)->cache().follow_expiring(own.expiring);
+}
+
+void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
+  const storage::RowPage page{.prefix = {},
+                              .start_after = wanted.after,
+                              .rows_max = wanted.rows_max,
+                              .bytes_max = kWalkPageBytesMax,
+                              .value_bytes_max = kExpiryValueBytes,
+                              .skip = &sharding::meta_row_behind};
+  fetching_ = true;
+  auto done = [this, page, range = wanted.range, serial, policy = limit_.policy](Result<storage::FetchResult> result) {
+    fetching_ = false;
+    owner_.refresh_led_ranges();
+    if (policy != limit_.policy) return owner_.wake();  // The walk has begun anew.
+    LedRange* const own = find_led_range(led_, range, serial);
+    if (own == nullptr || !result) {
+      walk_.skip_range();
+      return owner_.wake_after(kEvictionPause);
+    }
+    uint64_t bytes = 0;
+    ExpiringKeys::Page rows;
+    rows.reserve(result->prefixes.front().size());
+    for (auto& [key, value] : result->prefixes.front()) {
+      bytes += key.size() + value.size();
+      rows.emplace_back(std::move(key), expiry_in_meta_row(value));
+    }
+    std::string after = page.full(rows.size(), bytes) ? rows.back().first : "";
+    take_page(range, *own, std::move(rows), std::move(after));
+  };
+  ranges_.find(wanted.range)->tablet().fetch({{}, {page}, nullptr}, loop_.unless_stopped(life_.guard(std::move(done))));
+}
+
+// `after` is the last of the rows, or empty at the end of the range.
+void VictimSearch::take_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after) {
+  const ReplicaCache cache = ranges_.find(range)->cache();
+  const bool tracked = tracks_uses(limit_.policy), last = after.empty();
+  const bool fills_list = own.expiring != nullptr && !own.expiring->is_complete();
+  SeededRandom random(loop_.random());
+  std::vector<Victim> keys;
+  uint64_t passed = 0;
+  std::string key;
+  for (size_t at = 0; at < rows.size(); ++at) {
+    const size_t ahead = at + kUsesPrefetchedAhead;
+    if (tracked && ahead < rows.size() && sharding::user_key_of_meta_row(rows[ahead].first, key))
+      cache.prefetch_use(key);
+    auto& [row_key, expire_ms] = rows[at];
+    if (!sharding::user_key_of_meta_row(row_key, key)) continue;
+    ++passed;
+    if (expire_ms == 0 && is_volatile(limit_.policy)) continue;
+    if (fills_list) own.expiring->set(row_key, expire_ms);
+    const uint64_t use_hash = tracked ? cache.use_hash(key) : 0;
+    const KeyUse use = tracked ? cache.use_of(use_hash) : KeyUse();
+    const bool avoided = avoids_busy_keys_ && !cache.is_free(key);
+    const uint64_t rank = avoided ? 0 : eviction_rank(limit_.policy, use, expire_ms, random.next()) | 1U;
+    keys.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms, use_hash});
+  }
+  own.found = own.found || !keys.empty();
+  walk_.take_page(std::move(keys), passed, std::move(after));
+  owner_.wake();
+  if (!last) return;
+  if (fills_list) own.expiring->mark_filled();
+  // The census counts a hash as expiring if only its fields do, so it cannot tell this.
+  if (!own.found && is_volatile(limit_.policy) && own.size == own.size_at_entry && own.freed == 0) {
+    own.size.exhausted = true;
+    own.exhausted_at = loop_.now();
+  }
+}
+
+}  // namespace cairn::server

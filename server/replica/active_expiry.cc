@@ -1,0 +1,67 @@
+#include "server/replica/active_expiry.h"
+
+#include <algorithm>
+
+#include "server/commands/inner_commands.h"
+#include "server/commands/keys.h"
+#include "server/replica/command_runner.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+
+bool ActiveExpiry::delete_due_keys(size_t keys_max) {
+  if (!runner_.leads()) return false;
+  runner_.begin_turn();
+  runner_.write_stager().reclaim();
+  if (replica_.retention.import != 0 || runner_.participant().write_holder() != 0) return false;
+  DueKeys& due = replica_.due_keys;
+  const bool more = due.refill(batches_.turn_ms(), keys_max);
+  if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
+    reset_clock_to_wall_time();
+  // With a retention period, empty entries advance the time of an idle range, so that its replicas drop old files. This
+  // continues while the local disk is full, because it frees space.
+  if (due.empty() && replica_.retention.ms != 0 && !replica_.copies_full &&
+      batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
+    batches_.propose_time();
+  if (due.empty()) return more;
+  if (batches_.feed().holds_upkeep()) return true;
+  const DueKeys::Batch batch = due.next_batch();
+  std::vector<std::string_view> argv{kExpireDueCommand.name};
+  argv.insert(argv.end(), batch.keys.begin(), batch.keys.end());
+  std::string reply;
+  RespWriter writer(reply, 2);
+  const CommandCall call{&kExpireDueCommand, argv, {batch.database, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}};
+  // If the queues are full, the keys stay in the list for the next call.
+  if (runner_.execute(call, writer) == ReplyDelivery::kWritten && reply.starts_with('-')) return false;
+  due.remove_batch(batch.database);
+  return more || !due.empty();
+}
+
+// Sets back a range clock that has stayed far ahead of the wall clock. All expired keys must be deleted first, or they
+// would reappear. A write carries the new time to the followers.
+void ActiveExpiry::reset_clock_to_wall_time() {
+  const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
+  if (!replica_.due_keys.empty() || replica_.tablet.has_due(batches_.turn_ms())) return;
+  if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kRangeTimeLevel || !runner_.can_store())
+    return;
+  batches_.go_back();
+  runner_.write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
+}
+
+void ActiveExpiry::delete_overdue_fields(WaitingCommand& waiting, std::string_view meta_key) {
+  const sharding::DecodedKey key = *sharding::decode_row_key(meta_key);
+  const std::string_view argv[] = {kExpireDueCommand.name, key.user_key};
+  std::string unused;
+  RespWriter reply(unused, 2);
+  const Evaluation result =
+      runner_.run_evaluator({&kExpireDueCommand, argv, {key.keyspace, 0}, 2, {}}, reply, &waiting);
+  if (result.outcome == Evaluation::Outcome::kWouldWrite) return runner_.participant().await_release(waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied) return fetcher_.start(waiting);
+  waiting.state.overdue.reset();
+  waiting.state.forget_rows();
+  waiting.waits_for = WaitsFor::kBatch;
+  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, &runner_, &CommandRunner::start_again));
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,119 @@
+#include "server/replica/commit/due_keys.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "base/plant.h"
+#include "server/commands/rows/feed.h"
+#include "server/commands/rows/row_class.h"
+#include "server/replica/commit/replica_state.h"
+#include "sharding/key_encoding.h"
+#include "storage/tablet/tablet.h"
+
+namespace cairn::server {
+namespace {
+constexpr Duration kRecheckAfter = kSecond;
+constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
+constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
+constexpr size_t kSweptAtOnce = 200;
+constexpr Duration kDueSweepPause = 5 * kMillisecond;
+constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
+
+KeyspaceId database_of_due_row(const std::string& row_key) { return {get_big_u32(row_key.data())}; }
+}  // namespace
+
+bool DueKeys::refill(uint64_t time_ms, size_t keys_max) {
+  return row_keys_.empty() && replica_.tablet.take_due(time_ms, keys_max, row_keys_);
+}
+
+DueKeys::Batch DueKeys::next_batch() const {
+  Batch batch{database_of_due_row(row_keys_.front()), {}};
+  batch.keys.reserve(row_keys_.size());
+  for (const std::string& row_key : row_keys_) {
+    std::string key;
+    if (database_of_due_row(row_key) == batch.database && sharding::user_key_of_meta_row(row_key, key))
+      batch.keys.push_back(std::move(key));
+  }
+  return batch;
+}
+
+void DueKeys::remove_batch(KeyspaceId database) {
+  const auto is_in_batch = [database](const std::string& row_key) { return database_of_due_row(row_key) == database; };
+  if (!replica_.shape.feed.empty()) {
+    std::vector<std::string> sent;
+    std::ranges::copy_if(row_keys_, std::back_inserter(sent), is_in_batch);
+    recheck_later(std::move(sent), replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
+  }
+  std::erase_if(row_keys_, is_in_batch);
+}
+
+bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(); }
+
+bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }
+
+void DueKeys::protect_for(Duration time) {
+  keeps_due_until_ = std::max(keeps_due_until_, replica_.loop.now() + time);
+  replica_.tablet.keep_expired(true);
+}
+
+// The command that deletes an expired key may be lost, and the tablet does not report the key twice. So this reads the
+// rows again later, until they are gone or back in the list.
+// The tablet has reported these rows as due by `due_by_ms`. It reports a row with a later expiry again anyway.
+void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_ms) {
+  if (row_keys.empty() || !has_feed()) return;
+  const auto look = [this, due_by_ms](const std::vector<std::string>& keys,
+                                      const Result<storage::FetchResult>& result) {
+    const uint64_t by_ms = std::min(due_by_ms, replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
+    std::vector<std::string> due;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const uint64_t expiry_ms = !result           ? by_ms
+                                 : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
+                                                   : 0;
+      if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
+    }
+    if (due.empty()) return;
+    protect_for(kOverdueMs * kMillisecond);
+    if (!result || !is_leader()) return recheck_later(std::move(due), due_by_ms);
+    row_keys_.insert(row_keys_.end(), due.begin(), due.end());
+    replica_.touch();
+  };
+  replica_.loop.run_after(kRecheckAfter, replica_.life.guard([this, look, keys = std::move(row_keys)] {
+    replica_.tablet.fetch({keys, {}, nullptr}, replica_.life.guard([look, keys](Result<storage::FetchResult> result) {
+      look(keys, result);
+    }));
+  }));
+}
+
+// A tablet still reports a row as due after the leader has deleted it. So a follower takes such rows and checks them.
+// The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
+void DueKeys::sweep_on_follower() {
+  protect_for(kKeptForSweep);
+  replica_.loop.run_after(kDueSweepPause, replica_.life.guard([this] {
+    const bool has_found_key = keeps_due_until_ > replica_.loop.now() + kKeptForSweep;
+    if (has_found_key || is_leader() || !has_feed()) return;
+    const uint64_t time_ms = replica_.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
+    std::vector<std::string> row_keys;
+    const bool has_more = replica_.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
+    has_more ? sweep_on_follower() : protect_for(kKeptForSweep);
+    recheck_later(std::move(row_keys), due_by_ms);
+  }));
+}
+
+// Idempotency tokens expire too, and only compactions drop those. So the tablet keeps expired rows only while the
+// deletion of a key may be overdue.
+void DueKeys::protect_from_compaction(uint64_t time_ms) {
+  if (!has_feed()) {
+    if (std::exchange(keeps_due_until_, 0) != 0) replica_.tablet.keep_expired(replica_.retention.import != 0);
+    return;
+  }
+  const Instant now = replica_.loop.now();
+  const bool is_checking = now < keeps_due_until_;
+  const bool is_overdue = !CAIRN_PLANTED("feed-follower-drops-due-key") &&
+                          (is_checking || replica_.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
+  keeps_due_until_ = std::max(keeps_due_until_, now);
+  replica_.tablet.keep_expired(is_overdue || replica_.retention.import != 0);
+  if (is_overdue && !is_checking && !is_leader()) sweep_on_follower();
+}
+
+}  // namespace cairn::server

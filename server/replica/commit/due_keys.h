@@ -1,0 +1,53 @@
+// The keys of one replica that are due: they have expired, but the leader has not deleted them yet. The tablet reports
+// each such key only once, so the list outlives a leadership.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/types.h"
+
+namespace cairn::server {
+
+struct ReplicaState;
+
+// Invariant: in a keyspace with a change feed, no compaction drops a due key before its `expired` event is committed.
+// Thread safety: on the range loop.
+class DueKeys {
+ public:
+  // The keys for one deleting command, which can address only one database.
+  struct Batch {
+    KeyspaceId database;  // The id with which the row keys of that database begin.
+    std::vector<std::string> keys;
+  };
+
+  explicit DueKeys(ReplicaState& replica) : replica_(replica) {}
+  DueKeys(const DueKeys&) = delete;
+
+  bool empty() const { return row_keys_.empty(); }
+  void clear() { row_keys_.clear(); }
+  // If the list is empty, takes up to `keys_max` keys that are due at `time_ms` from the tablet. True: it may have
+  // more.
+  bool refill(uint64_t time_ms, size_t keys_max);
+  Batch next_batch() const;                // Requires: the list is not empty.
+  void remove_batch(KeyspaceId database);  // Call it once the leader has accepted the command that deletes the batch.
+
+  // Tells the tablet whether compactions must keep expired rows for the change feed. Every replica calls this before it
+  // applies a log entry with the timestamp `time_ms`.
+  void protect_from_compaction(uint64_t time_ms);
+
+ private:
+  bool has_feed() const;
+  bool is_leader() const;
+  void protect_for(Duration time);
+  void recheck_later(std::vector<std::string> row_keys, uint64_t due_by_ms);
+  void sweep_on_follower();
+
+  ReplicaState& replica_;
+  std::vector<std::string> row_keys_;  // The keys of the meta rows.
+  // Until this time, a key that the tablet has reported as due may still exist. 0: no feed needs the protection.
+  Instant keeps_due_until_ = 0;
+};
+
+}  // namespace cairn::server
