@@ -4,9 +4,6 @@
 #include <cmath>
 #include <limits>
 
-#include "base/plant.h"  // quorum.h has a planted bug
-#include "consensus/quorum.h"
-
 namespace cairn::server {
 namespace {
 constexpr double kEndless = std::numeric_limits<double>::infinity();
@@ -22,9 +19,8 @@ void FollowerPressure::report(NodeId node, bool reachable, double delay_ns_per_b
   lagging_ = static_cast<size_t>(std::ranges::count_if(delays_, [](const auto& d) { return d.second != kEndless; }));
 }
 
-double FollowerPressure::delay(const std::vector<consensus::Member>& voters, NodeId self, size_t copies) const {
+double FollowerPressure::delay(const std::vector<consensus::Member>& voters, NodeId self, size_t needed) const {
   if (lagging_ == 0) return 0;  // the usual case
-  const size_t needed = std::max(consensus::majority(voters.size()), copies);
   std::vector<double> delays;
   size_t counted = 0;
   for (const consensus::Member& voter : voters) {

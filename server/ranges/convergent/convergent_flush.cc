@@ -10,9 +10,7 @@ namespace cairn::server {
 
 void ConvergentFlush::start() {
   // At the level LOCAL, a node of another site than the client's would refuse each deletion.
-  const ReplyTarget& target = command_.target();
-  const bool is_foreign =
-      target.consistency == Consistency::kLocal && target.node.value != 0 && ranges_.in_other_site(range_, target.node);
+  const bool is_foreign = ranges_.is_local_to_other_site(command_.target());
   if (const ConvergentRange* here = ranges_.find(range_); here == nullptr || !here->coordinates() || is_foreign) {
     std::vector<std::string_view> argv;
     return host_.redispatch(command_.call(argv), range_);

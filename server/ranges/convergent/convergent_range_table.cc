@@ -134,6 +134,11 @@ bool ConvergentRangeTable::in_other_site(RangeId id, NodeId node) const {
   return found != ranges_.end() && found->second.has_sites() && !same_site(exchange_.self(), node);
 }
 
+bool ConvergentRangeTable::is_local_to_other_site(const ReplyTarget& target) const {
+  return target.consistency == Consistency::kLocal && target.node.value != 0 &&
+         !same_site(target.node, exchange_.self());
+}
+
 bool ConvergentRangeTable::same_site(NodeId a, NodeId b) const {
   const auto& nodes = node_.directory.nodes();
   const auto first = nodes.find(a), second = nodes.find(b);

@@ -82,6 +82,8 @@ class ConvergentRangeTable : DataPlanePart {
   bool same_site(NodeId a, NodeId b) const;
   // Whether the node is in another site (zone) than this one. Always false in a keyspace without sites.
   bool in_other_site(RangeId id, NodeId node) const;
+  // Whether the command has the consistency LOCAL and a client in another site. This node must not coordinate it then.
+  bool is_local_to_other_site(const ReplyTarget& target) const;
   // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
   // of its keyspace, but none of the range.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;

@@ -155,9 +155,7 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) return hand_over(call);
-  if (call->level() == Consistency::kLocal && target.node.value != 0 &&
-      !ranges_.same_site(target.node, exchange_.self()))
-    return finish(call, kOtherSite);
+  if (ranges_.is_local_to_other_site(target)) return finish(call, kOtherSite);
   if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
