@@ -51,7 +51,7 @@ CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ran
       system_rows_(system_rows),
       transactions_(transactions),
       hub_(hub),
-      hints_(ranges, node_.options.replica.hinted_members_min),
+      prefetcher_(ranges, node_.options.replica.hinted_members_min),
       large_commands_(large_command_bytes_max(node_), [this](uint64_t session, size_t bytes) {
         Session* found = hub_.find(session);
         if (found == nullptr) return;
@@ -120,7 +120,7 @@ void CommandRouter::client_closed(uint64_t session) {
 // After a standstill the commands go on behind the timers that are due. One of these finds the clients that have given
 // up meanwhile.
 bool CommandRouter::await_blocks(uint64_t session) {
-  return hints_.await_blocks([this, session, began = loop_.now()] {
+  return prefetcher_.await_blocks([this, session, began = loop_.now()] {
     const auto go_on = [this, session] {
       Session* found = hub_.find(session);
       if (found == nullptr) return;

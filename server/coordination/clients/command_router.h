@@ -46,14 +46,14 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
-    hints_.expect_keys(keyspace, keys, slots, on_followers);
+    prefetcher_.expect_keys(keyspace, keys, slots, on_followers);
   }
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
-    hints_.expect_members(place, key, members, on_followers);
+    prefetcher_.expect_members(place, key, members, on_followers);
   }
-  bool reads_ahead() const override { return hints_.reads_ahead(); }
+  bool reads_ahead() const override { return prefetcher_.reads_ahead(); }
   void read_ahead(KeyPlace place, std::string_view key, bool on_followers) override {
-    hints_.read_ahead(place, key, on_followers);
+    prefetcher_.read_ahead(place, key, on_followers);
   }
   bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
@@ -132,7 +132,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   SearchCommandRunner indexes_{*this, ranges_, range_router_, system_rows_};
   TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
   FlushGuard flush_guard_{*this, hub_};
-  RowPrefetcher hints_;
+  RowPrefetcher prefetcher_;
   LargeCommands large_commands_;
 };
 

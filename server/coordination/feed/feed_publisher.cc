@@ -51,10 +51,10 @@ void FeedPublisher::ask(const CommandSpec& spec, KeyspaceId keyspace, const std:
                     loop_.now() + kLeaderAwaited);
 }
 
-bool FeedPublisher::succeeded(RangeId range, bool of_tending, std::string_view reply) {
+bool FeedPublisher::succeeded(RangeId range, bool of_maintenance, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (FeedQueue* queue = queue_of(range))
-    queue->note_outcome(of_tending, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
+    queue->note_outcome(of_maintenance, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
   return !failed;
 }
 
@@ -130,16 +130,16 @@ void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::stri
       [this, range, both](std::string_view reply) { both->end(succeeded(range, false, reply)); });
 }
 
-void FeedPublisher::tend(RangeId range, Done done) {
+void FeedPublisher::maintain_stream(RangeId range, Done done) {
   FeedQueue* queue = queue_of(range);
-  if (queue == nullptr || !queue->tends_stream()) return loop_.run_later([done] { done(std::nullopt); });
+  if (queue == nullptr || !queue->maintains_stream()) return loop_.run_later([done] { done(std::nullopt); });
   const std::string list(queue->feed().ended);
   std::vector<EndedFeed> untold = EndedFeed::decode_all(list);
   std::erase_if(untold, [&](const EndedFeed& feed) {
     return queue->told_ends.contains(feed.id) || range_router_.deleted(feed.keyspace);
   });
   const auto all = std::make_shared<WaitGroup>(
-      [this, range, done = std::move(done)](bool are_told) { tend_stream(range, !are_told, done); });
+      [this, range, done = std::move(done)](bool are_told) { create_or_trim_stream(range, !are_told, done); });
   for (const EndedFeed& feed : untold) {
     all->begin();
     ask(feeds::kEndCommand, feed.keyspace,
@@ -155,7 +155,7 @@ void FeedPublisher::tend(RangeId range, Done done) {
 }
 // NOLINTEND(clang-analyzer-cplusplus.NewDeleteLeaks)
 
-void FeedPublisher::tend_stream(RangeId range, bool has_untold_ends, Done done) {
+void FeedPublisher::create_or_trim_stream(RangeId range, bool has_untold_ends, Done done) {
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || !queue->feed().is_on()) {
     const bool goes_on = has_untold_ends || queue == nullptr;

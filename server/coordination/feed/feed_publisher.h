@@ -24,16 +24,16 @@ class FeedPublisher : DataPlanePart {
   void publish(RangeId range, Done done);
   // Makes the stream if it is missing, and trims it. So an idle feed notices a fault of its stream too.
   // Before that, it tells the streams of ended feeds that they have ended.
-  void tend(RangeId range, Done done);
+  void maintain_stream(RangeId range, Done done);
 
  private:
   FeedQueue* queue_of(RangeId range);  // Null: this node takes no commands for the range.
   void take(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done);
   void taken(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
   void append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
-  void tend_stream(RangeId range, bool has_untold_ends, Done done);
+  void create_or_trim_stream(RangeId range, bool has_untold_ends, Done done);
   feeds::Delivery delivery_of(RangeId range, FeedQueue& queue);
-  bool succeeded(RangeId range, bool of_tending, std::string_view reply);
+  bool succeeded(RangeId range, bool of_maintenance, std::string_view reply);
   void ask(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words, ReplyDone done);
 
   Ranges& ranges_;

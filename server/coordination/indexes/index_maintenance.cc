@@ -30,9 +30,9 @@ void IndexMaintenance::wake(RangeId range, bool all) {
   add({range, kDrain});
 }
 
-void IndexMaintenance::wake_feed(RangeId range, bool tends) {
+void IndexMaintenance::wake_feed(RangeId range, bool maintains_stream) {
   add({range, kPublishFeed});
-  if (tends) add({range, kTendFeed});
+  if (maintains_stream) add({range, kMaintainStream});
 }
 
 void IndexMaintenance::add(Name name) {
@@ -69,7 +69,7 @@ void IndexMaintenance::step(Name name) {
   if (name.second >= kPublishFeed) {
     chores_.at(name).again = false;
     auto done = [this, name](std::optional<Duration> pause) { pause ? end_step(name, *pause) : go_on(name, {}); };
-    return name.second == kTendFeed ? feeds_.tend(name.first, done) : feeds_.publish(name.first, done);
+    return name.second == kMaintainStream ? feeds_.maintain_stream(name.first, done) : feeds_.publish(name.first, done);
   }
   counters_.indexes.steps.add_owned();
   Chore& chore = chores_.at(name);

@@ -28,10 +28,10 @@ class IndexMaintenance : DataPlanePart {
   // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
   // that indexes the range's rows. It calls no replica.
   void wake(RangeId range, bool all);
-  void wake_feed(RangeId range, bool tends);  // See ReplicaHost::publish_feed().
+  void wake_feed(RangeId range, bool maintains_stream);  // See ReplicaHost::publish_feed().
 
  private:
-  enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kTendFeed, kKinds };
+  enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kMaintainStream, kKinds };
   using Name = std::pair<RangeId, Kind>;  // Identifies a background task of a range.
   // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
   // it is woken meanwhile.

@@ -18,7 +18,7 @@ constexpr Duration kFetchedWithin = 30 * kSecond;  // by a replica that compares
 void Handover::clear_debts(ConvergentRange& range) {
   std::vector<NodeId> paid;
   for (const auto& [node, debt] : range.copy->debts()) {
-    const bool delivered = !hints_.owes(range.id, node) &&
+    const bool delivered = !handoff_.owes(range.id, node) &&
                            (debt.has_hints || anti_entropy_.has_compared_for(range.id, node, kFetchedWithin));
     if (delivered || !consensus::ReplicaSet::has(range.replicas.all, node)) paid.push_back(node);
   }

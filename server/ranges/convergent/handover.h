@@ -25,7 +25,7 @@ class Handover : DataPlanePart {
         host_(host),
         exchange_(exchange),
         ranges_(ranges),
-        hints_(hints),
+        handoff_(hints),
         anti_entropy_(anti_entropy) {}
 
   // Whether the local replica, which has left its range, must not be destroyed yet. It starts the handover if
@@ -57,7 +57,7 @@ class Handover : DataPlanePart {
   ConvergentHost& host_;
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;
-  const HintedHandoff& hints_;
+  const HintedHandoff& handoff_;
   const AntiEntropy& anti_entropy_;
   std::map<RangeId, std::shared_ptr<Walk>> walks_;  // One walk for each replica that still hands its writes over.
 };

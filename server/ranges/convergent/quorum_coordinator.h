@@ -26,7 +26,7 @@ class QuorumCoordinator : DataPlanePart {
   using Done = std::function<void(std::string_view reply)>;
   QuorumCoordinator(const DataPlanePart& part, ConvergentHost& host, PeerExchange& exchange,
                     ConvergentRangeTable& ranges, HintedHandoff& hints, ConvergentMetrics& metrics)
-      : DataPlanePart(part), host_(host), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+      : DataPlanePart(part), host_(host), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
   // Starts a command that merge_refusal() accepts. The reply goes to `done`, or else to the command's target, maybe
   // inside this call.
@@ -132,7 +132,7 @@ class QuorumCoordinator : DataPlanePart {
   ConvergentHost& host_;
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;
-  HintedHandoff& hints_;
+  HintedHandoff& handoff_;
   ConvergentMetrics& metrics_;
   // Calls of one connection on one key form a queue. This map has the last call of each queue.
   std::unordered_map<uint64_t, CallPointer> lines_;

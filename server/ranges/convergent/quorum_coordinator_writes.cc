@@ -119,7 +119,7 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
 void QuorumCoordinator::owe(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
     copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
-  hints_.note(call.range, replica, call.key);
+  handoff_.note(call.range, replica, call.key);
   trace(call, {EventKind::kHintNoted, replica});
 }
 

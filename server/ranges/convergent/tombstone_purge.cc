@@ -154,7 +154,7 @@ void TombstonePurge::carry_out(const Note& request, const Source& source, Served
   auto rows = decode_key_rows(request.body);
   if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false, {});
   for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
-  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range), {});
+  if (request.kind == Note::Kind::kFence) return done(handoff_.certainly_none_stored(*range), {});
   if (!range->coordinates()) return done(false, {});
   request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
                                     : remove(*range, std::move(*rows), std::move(done));

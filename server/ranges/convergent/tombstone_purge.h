@@ -20,7 +20,7 @@ class TombstonePurge : DataPlanePart {
  public:
   TombstonePurge(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
                  ConvergentMetrics& metrics)
-      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
   void tick();
   void serve(const Note& request, const Source& source);
@@ -53,7 +53,7 @@ class TombstonePurge : DataPlanePart {
 
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;
-  HintedHandoff& hints_;
+  HintedHandoff& handoff_;
   ConvergentMetrics& metrics_;
   Instant next_at_ = 0;
   RangeId range_;  // The next sweep begins in this range, at `leaf_`.

@@ -75,10 +75,10 @@ void FeedQueue::follow() {
     pace_.begin_waiting(replica_.loop.now());
     set_range_count(1);
   }
-  replica_.host.publish_feed(replica_.range, tends_stream());
+  replica_.host.publish_feed(replica_.range, maintains_stream());
 }
 
-bool FeedQueue::tends_stream() const {
+bool FeedQueue::maintains_stream() const {
   return (feed_.is_on() || !feed_.ended.empty()) &&
          (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
 }
@@ -329,10 +329,10 @@ void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string
   replica_.touch();  // The writes that wait go on.
 }
 
-void FeedQueue::note_outcome(bool of_tending, std::string_view error) {
-  Trouble& trouble = troubles_.at(of_tending ? 1 : 0);
+void FeedQueue::note_outcome(bool of_maintenance, std::string_view error) {
+  Trouble& trouble = troubles_.at(of_maintenance ? 1 : 0);
   trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
-  if (of_tending || error.empty()) return;
+  if (of_maintenance || error.empty()) return;
   pace_.failed();
   replica_.touch();  // The writes that wait go on.
 }

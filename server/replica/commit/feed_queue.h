@@ -76,8 +76,8 @@ class FeedQueue {
   // `following` is the page behind `page`, if a kTakeCommand for `turn.undeleted` has brought it meanwhile.
   void published(const Turn& turn, const feeds::Page& page, std::string following);
   // `error` is empty after a success. Publishing and tending fail independently.
-  void note_outcome(bool of_tending, std::string_view error);
-  bool tends_stream() const;  // The first range of the keyspace does.
+  void note_outcome(bool of_maintenance, std::string_view error);
+  bool maintains_stream() const;  // The first range of the keyspace does.
   Facts facts() const;
   // Returns a description of the first broken invariant, or null if all hold. Only the simulator calls this, after
   // every iteration of a node's event loop.

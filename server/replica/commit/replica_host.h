@@ -118,9 +118,9 @@ class ReplicaHost {
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
-  // Reports that changes may wait for the stream of the range's feed, and with `tends` that this range looks after that
+  // Reports that changes may wait for the stream of the range's feed, and with `maintains_stream` that this range looks after that
   // stream. The host calls no replica inside this call.
-  virtual void publish_feed(RangeId range, bool tends) = 0;
+  virtual void publish_feed(RangeId range, bool maintains_stream) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   // Reports operations of the system range that the tablet has applied, in the order of the log.
