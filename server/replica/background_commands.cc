@@ -19,16 +19,18 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pinned
-constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
+constexpr size_t kPinnedKeysMax = 256;  // A command with more keys pins the whole tablet.
+// At most this many background reads run without holding their keys. Further ones stay in the queues.
+constexpr size_t kFreeReadsMax = 16;
 constexpr Duration kNamedAfter = 5 * kSecond;
 constexpr uint64_t kWarningLevel = 3;
 constexpr uint32_t kRunsWithoutHold = 3;
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
-// Only the loop can queue a blocking command that has found nothing. A CLAIM is not queued, because each wake would be
-// as long again. Its node repeats it instead.
+// Only the event loop can register a blocked client, so a blocking command that has found nothing runs there again. A
+// read with CLAIM is the exception, because each wake-up would take as long again. The client's node repeats it
+// instead.
 bool must_block_on_loop(const WaitingCommand& waiting) {
   if (!is_attempt(*waiting.command.spec()) || waiting.detached->reply().starts_with(verdict_text(Verdict::kReply)))
     return false;
@@ -51,7 +53,8 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 
-// A free read is in no queue of its range, so CommandRunner::reassure_peers() does not see it.
+// Tells the forwarding node once a second that a background read still waits, so that it does not time out. Such a read
+// has left the queues, so CommandRunner::reassure_peers() does not see it.
 void reassure_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
   host.loop().run_after(kSecond, [&host, target, waiting] {
     if (waiting.expired()) return;
@@ -100,7 +103,7 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kBackground;
   std::vector<std::string_view> argv;
   if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
-    // What was written to its keys before is read from the tablet.
+    // The background thread reads only the tablet, so the earlier writes have to be applied first.
     return batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
   }
   Validated& validated = validated_[waiting.id];
@@ -108,7 +111,7 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   const ReplyAddress* only_of = validated.wants_hold ? nullptr : &waiting.command.target();
   if (const WaitingCommand* earlier =
           validated.wants_hold || waiting.lists_keys ? queues_.last_before(&waiting, only_of) : nullptr) {
-    waiting.state.turn = {};  // The earlier command may wait for a turn.
+    waiting.state.turn = {};  // Release the reserved memory, which the earlier command may be waiting for.
     return queues_.wait_behind(waiting, *earlier);
   }
   if (!validated.is_script) return begin_run(waiting);
@@ -156,10 +159,11 @@ void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
 
 void BackgroundCommands::start(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
-  if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
+  // A FLUSHDB or SWAPDB has come in between, and may not be applied yet.
+  if (runner_.is_void(waiting)) return runner_.start_again(waiting);
   runner_.begin_turn();
   std::vector<std::string_view> argv;
-  // With the same seed a script mostly comes to the keys that it holds from its last run.
+  // With the same random seed, a repeated script usually uses the same keys, which it holds from its last run.
   if (waiting.state.seed == 0) waiting.state.seed = replica_.loop.random() | 1;
   const uint64_t versions = runner_.evaluator().version_counter(), seed = waiting.state.seed;
   const DetachedCommand::Facts facts{batches_.turn_ms(),
@@ -172,7 +176,7 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
                                      runner_.evaluator().indexes()};
   const CommandCall call = waiting.command.call(argv);
   if (replica_.uses.active()) replica_.uses.note(call, (call.spec->flags & kWrite) != 0);
-  // Only the evaluation knows where the keys of several databases lie.
+  // With several databases, the row keys are known only during the evaluation, so the whole tablet is pinned.
   const bool anywhere =
       has_databases(replica_.shape) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||
                                         !runner_.evaluator().certainly_lacks(kDatabasesRow));
@@ -188,7 +192,8 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   step(waiting);
 }
 
-// The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
+// Runs a long read without holding its keys. The lease was valid when the rows were pinned, so the reply is
+// linearizable at that moment, regardless of later writes or leaders.
 void BackgroundCommands::read_freely(WaitingCommand& waiting) {
   ++replica_.free_reads;
   const auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(),
@@ -226,7 +231,8 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (command.counted_memory().must_wait()) {
     const uint64_t bytes = command.counted_memory().wanted_bytes();
-    if (validated != nullptr) discard(waiting);  // It must keep neither a thread nor the write hold while it waits.
+    // A command that waits for memory must neither occupy a thread nor block the range's writes.
+    if (validated != nullptr) discard(waiting);
     return runner_.await_memory(waiting, bytes);
   }
   waiting.databases |= command.database_use().entered;
@@ -246,7 +252,7 @@ void BackgroundCommands::discard(WaitingCommand& waiting) {
   waiting.maps_databases = false;
   runner_.write_stager().abandon(waiting);
   waiting.detached->cancel();
-  // It may have millions of rows to free.
+  // Destroy the evaluation in the background, because it may have millions of rows to free.
   replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
 }
 
@@ -271,7 +277,8 @@ void BackgroundCommands::propose_ready() {
   }
 }
 
-// False: the log has no room yet, or a cut holds the range.
+// Proposes the effects of a finished evaluation. False: try again later, because the log is full or a consistent
+// snapshot has locked the range.
 bool BackgroundCommands::propose(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (runner_.is_void(waiting)) {
@@ -298,7 +305,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     return true;
   }
   if (runner_.participant().is_cut()) return false;
-  batches_.propose_open();  // what was evaluated before comes first
+  batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
   if (batches_.has_open() || batches_.awaits_commits(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
@@ -309,7 +316,8 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   }
   if (!validate_listing(waiting)) return true;
 
-  runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
+  // This schedules another end_turn(). Before the checks above, that would make a waiting command spin.
+  runner_.begin_turn();
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
@@ -321,7 +329,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   runner_.write_stager().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {
-    // Bulk rows exist only where one entry was too small, and that is also the limit of a transaction.
+    // A command with bulk rows did not fit into one log entry, so it would also be too large for a transaction.
     const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
     count_if_crossing(replica_.load, call, command.has_crossed_slots(), {bytes, command.effects().count()});
   }
@@ -344,7 +352,7 @@ bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated)
   DetachedCommand& command = *waiting.detached;
   const KeyNames keys = command.take_used_keys();
   waiting.lists_keys = waiting.lists_keys || command.listed_keys;
-  // A run that changes nothing has its place in the order of all commands where its rows were pinned.
+  // A run that changes nothing needs no validation: it is linearized at the moment when its rows were pinned.
   if (validated.pin_is_complete && command.effects().empty() && !command.sends_messages()) return true;
   if (!validate_listing(waiting)) return false;
   std::string prefix;
@@ -363,8 +371,8 @@ bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated)
   return false;
 }
 
-// No key stands for what a listing has seen. So this is asked again at the moment when the effects enter the log.
-// False: the command runs again.
+// A command that has listed keys, as KEYS does, conflicts with any write, and holding keys cannot protect it. So this
+// check is repeated when its effects enter the log. False: the command runs again.
 bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !waiting.detached->listed_keys || CAIRN_PLANTED("listing-unchecked")) return true;
@@ -374,7 +382,8 @@ bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
   return false;
 }
 
-// False: a rule has led it to a key that it did not hold and had not pinned, so it runs again with that key.
+// False: a time series compaction rule has led the command to a key that it had neither held nor pinned, so it runs
+// again with that key.
 bool BackgroundCommands::holds_partners(WaitingCommand& waiting) {
   const KeyNames keys = waiting.detached->take_used_keys();
   if (std::ranges::includes(waiting.partners, keys)) return true;
@@ -387,14 +396,14 @@ size_t BackgroundCommands::script_count() const {
   return static_cast<size_t>(std::ranges::count_if(validated_ | std::views::values, &Validated::is_script));
 }
 
-// Those whose effects are in the log end by themselves.
+// Scripts whose effects are already in the log cannot be killed, and finish normally.
 size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
   std::vector<uint64_t> ids;
   for (const auto& [id, script] : validated_) {
     if (script.is_script && script.run_time(replica_.loop.now()) >= least && !queues_.find(id)->proposed)
       ids.push_back(id);
   }
-  // The last ones first: none of them shall begin again because one in front of it is gone.
+  // In reverse order, so that removing one script does not start another that is about to be killed.
   for (const uint64_t id : std::views::reverse(ids)) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, reply);
   }

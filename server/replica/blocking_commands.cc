@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kWakesAtOnce = 1000;  // then others have their turn
+constexpr size_t kWakesAtOnce = 1000;  // After this many woken clients, the event loop does other work.
 
 bool found_nothing(const Evaluation& result, std::string_view reply) {
   return result.outcome == Evaluation::Outcome::kReplied && reply == verdict_text(Verdict::kNothing);
@@ -43,7 +43,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
 
   bool were_empty = false;
   if (Waiter* earlier = waiters_.find(ticket.client)) {
-    if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
+    if (earlier->ticket.command == ticket.command) {  // The new attempt inherits the place in the queue.
       were_empty = waiters_.has_found_nothing(*earlier);
       ticket.waited = ticket.waited || were_empty;
       ticket.arrival_us = earlier->ticket.arrival_us;
@@ -63,7 +63,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
   if (waits && found_nothing(result, text)) {
-    // A poll may have recorded its consumer. The reply at its timeout waits for that batch.
+    // XREADGROUP may have created its consumer without finding entries. The reply at its timeout waits for that write.
     if (result.effect_bytes > 0) replica_.admission.wrote(replica_.self, result.effect_bytes);
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
@@ -86,7 +86,8 @@ ReplyDelivery BlockingCommands::add_waiter(const CommandCall& call, const Attemp
   return full ? ReplyDelivery::kWritten : ReplyDelivery::kDeferred;
 }
 
-// Nobody waits for the reply of `call` itself. What it finds answers the attempt that is in the queue.
+// Checks one key for a woken client. `call` is internal, and its result becomes the reply to the client's waiting
+// attempt.
 ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
                                               WaitingCommand* waiting) {
   Waiter* waiter = waiters_.find(wake.ticket.client);
@@ -94,7 +95,8 @@ ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const Comma
   std::string text;
   RespWriter reply(text, call.proto);
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
-  if (result.outcome == Evaluation::Outcome::kTooLong) {  // the client's attempt goes to the background, with this key
+  // If the evaluation is too long for the event loop, the client's attempt continues in the background with this key.
+  if (result.outcome == Evaluation::Outcome::kTooLong) {
     const std::string ticket = waiter->ticket.encode();
     std::vector<std::string_view> words{kAttemptCommand.name, ticket};
     words.insert(words.end(), wake.argv.begin(), wake.argv.end());
@@ -120,7 +122,7 @@ ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const Comma
 void BlockingCommands::serve_woken(CommandRunner& runner) {
   serving_ = true;
   answer_dismissed();
-  // The waiter may leave while it runs, so this is a copy. One copy serves all its keys that follow each other.
+  // The command is copied, because its evaluation may remove the waiter. Consecutive keys of one waiter share the copy.
   OwnedCommand command;
   std::vector<std::string_view> argv;
   CommandCall call;
@@ -137,7 +139,8 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
     if (!attempt) continue;
     std::vector<std::string_view> words = for_one_key(*attempt->spec, attempt->argv, attempt->wait, key);
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
-    std::string unused;  // if the wake is refused, the next renewal looks again
+    // If the wake-up is refused, the key is checked again when the client's node renews its attempt.
+    std::string unused;
     RespWriter reply(unused, call.proto);
     runner.execute({&kWakeCommand, words, call.place, call.proto, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, reply);
   }

@@ -29,6 +29,7 @@ class BlockingCommands {
     if (waiters_.has_work() && !serving_) serve_woken(runner);
   }
   // If `call` says that a blocked client has gone, that client's queued attempts take no element any more.
+  // The runner calls this while a long script holds all writes, because `call` itself may then wait for a long time.
   void withdraw_early(const CommandCall& call);
   void dismiss(NodeId node);  // Removes the waiters of a node that is lost.
   void expire();              // Removes the waiters whose nodes have not renewed them in time.

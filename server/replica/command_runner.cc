@@ -15,11 +15,12 @@
 
 namespace cairn::server {
 namespace {
-// Of waiting commands that can go on; then others have their turn.
+// Ready commands run for at most this time and number. Then the event loop does other work.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
 constexpr Duration kReassureEvery = kSecond;
-constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the command
+// Once FLUSHDB or SWAPDB has restarted a command this often, further ones wait for it.
+constexpr uint32_t kVoidedMax = 2;
 }  // namespace
 
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
@@ -37,7 +38,7 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
 void CommandRunner::end(ReplyGate::Leftovers& left) {
   replica_.receipts.forget_pending();
   replica_.write_receipts.forget_pending();
-  ++replica_.leaderships;  // the end is a moment of its own, behind every watch
+  ++replica_.leaderships;  // This invalidates every WATCH that began under this runner.
   ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
@@ -95,7 +96,7 @@ void CommandRunner::go_on() {
   leadership_.blocking().serve(*this);
 }
 
-// Null: too many wait already, and `reply` says so.
+// Returns null if too many commands wait already. `reply` has the error then.
 WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& reply) {
   WaitingCommand* waiting = queues_.add(call);
   if (waiting == nullptr) {
@@ -109,14 +110,14 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
   return waiting;
 }
 
-// What it has read or written so far belongs to a database as it no longer is.
 bool CommandRunner::is_void(const WaitingCommand& waiting) const {
   const DatabaseChangeTracker& epochs = evaluator_.epochs();
   return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
          (waiting.maps_databases && epochs.last() != waiting.data_epoch);
 }
 
-// Before an evaluation. False: it has to wait for a flush or a swap, and is run again.
+// Before an evaluation, drops the rows and chunks of the command that have become outdated. False: the command has to
+// wait behind a FLUSHDB or SWAPDB, and runs again afterwards.
 bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
   if (waiting.data_epoch == evaluator_.epochs().last()) return true;
   const bool voided = is_void(waiting), overtaken = waiting.data_epoch == 0;
@@ -128,7 +129,6 @@ bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
   return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
 }
 
-// False: other commands have the keys, or had them. The script runs again when it is its turn.
 bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated) {
   if (CAIRN_PLANTED("script-ignores-queues")) return true;
   const bool locked = std::ranges::any_of(keys, [&](const std::string& key) { return participant_.locks(key); });
@@ -140,7 +140,8 @@ bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bo
   return false;
 }
 
-// A later command may have effects in the log that only the tablet is going to show.
+// Runs the command again once all pending writes are applied. Those of a background command are not in the overlay, so
+// they are visible only then.
 void CommandRunner::start_again_later(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kBatch;
   replica_.loop.run_later(life_.guard([this, id = waiting.id] {
@@ -167,7 +168,7 @@ void CommandRunner::await_memory(WaitingCommand& waiting, uint64_t bytes) {
 }
 
 void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {
-  // Whose files are damaged leads no longer, a moment from now: the command then runs elsewhere.
+  // A replica with corrupt files is about to give up its leadership, and the next leader will run the command.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && replica_.core().configuration().voters.size() > 1) return;
   answer(waiting, read_error_reply(error));
@@ -177,7 +178,7 @@ std::string read_error_reply(const Error& error) {
   return "-ERR reading the key from disk failed: " + to_string(error) + "\r\n";
 }
 
-// The command runs, unless another one is before it on a key.
+// Runs the command again, as soon as no earlier command holds one of its keys.
 void CommandRunner::start_again(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "a command whose effects are in the log would run again");
   background_.discard(waiting);
@@ -186,10 +187,9 @@ void CommandRunner::start_again(WaitingCommand& waiting) {
   run_ready();
 }
 
-// One command that is done lets the next one run, and thousands may wait for one key: they run one after another, never
-// one inside another, and other clients have their turn in between.
-// While the replica takes no commands, the ready ones stay in line. If the leadership ends, all are handed back in
-// their order. One that left alone would come back behind the later commands of its connection when a transfer fails.
+// Runs the ready commands in a loop with a time limit. Each one may unblock the next, and thousands may wait for one
+// key, so recursion would overflow the stack. During a leadership transfer they all stay queued. If one were rerouted
+// alone and the transfer failed, it would return behind later commands of its connection.
 void CommandRunner::run_ready() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
@@ -224,7 +224,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   }
   begin_turn();
   if (!bring_up_to_date(waiting)) return;
-  // They broke off while this replica could not propose, as during a transfer that failed.
+  // Chunks are incomplete if the replica could not propose for a while, as during a failed leadership transfer.
   const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
   if (broken_off) write_stager_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
@@ -235,7 +235,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
     return ended() ? void() : finish(waiting);
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
-  // One whose long strings are written already only has to name them.
+  // A command whose long strings are already in the log only writes references, so it does not count as large.
   const bool hold_back =
       waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admits_writes(replica_.self);
   if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
@@ -274,7 +274,7 @@ void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
 
 bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
-  // On a full disk, a script may be the deletion that frees room. So it waits no more than other deletions do.
+  // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
   const auto may_wait = [&] { return can_store() || needs_room(call); };
   if (!replica_.admission.admits_writes(replica_.self)) return may_wait();
   size_t bytes = 0;
@@ -298,7 +298,7 @@ void CommandRunner::resume_held() {
   if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
 
-// Some of what was proposed is committed: writes go on until the log is full again.
+// Runs the writes that have waited for commits, until the log is full again.
 void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
@@ -326,7 +326,7 @@ void CommandRunner::withdraw(const ClosedClients& clients) {
   const std::vector<uint64_t> ids = queues_.abandoned_by(clients);
   if (ids.empty()) return;
   const std::string error = error_reply(kClientClosed);
-  // The last ones first: none of them shall run because one in front of it is gone.
+  // In reverse order, so that removing one command does not start another that is about to be withdrawn.
   for (const uint64_t id : std::views::reverse(ids)) {
     WaitingCommand* waiting = queues_.find(id);
     if (waiting == nullptr) continue;  // leadership was lost meanwhile

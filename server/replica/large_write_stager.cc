@@ -7,8 +7,8 @@
 namespace cairn::server {
 namespace {
 constexpr std::string_view kOpenPrefixesRow = "\xff\xff\xff\xff\x02open";
-constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command may have to wait for
-constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
+constexpr uint64_t kChunksPerEntry = 3;  // Entries are kept small, because other commands wait behind them.
+constexpr uint64_t kEntriesPending = 6;  // The most uncommitted entries with chunks in one range.
 }  // namespace
 
 void LargeWriteStager::begin() {
@@ -41,7 +41,8 @@ void LargeWriteStager::serve() {
   }
 }
 
-// Null: the first command has left the line. It is evaluated again, here or elsewhere, or refused.
+// Returns the first command of the queue if it may continue. Otherwise removes it, restarts or refuses it, and returns
+// null.
 WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
   WaitingCommand* waiting = queues_.find(line.front());
   const bool valid = waiting != nullptr && runner_.leads() &&
@@ -53,7 +54,7 @@ WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
   return nullptr;
 }
 
-// The next rows of one command's strings become an entry, with what the turn has gathered before.
+// Adds the next chunks of the command's strings to the open batch, and proposes that batch.
 void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(loaded_, "the list of unfinished writes would be overwritten unread");
   storage::WriteBatch& batch = runner_.open_batch();

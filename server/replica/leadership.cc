@@ -11,10 +11,10 @@ using OrderKind = sharding::RangeOrder::Kind;
 
 constexpr Duration kTransferPutOffMax = 200 * kMillisecond;
 constexpr Duration kAfterChange = 5 * kMillisecond;
-constexpr Duration kAfterTransfer = 2 * kSecond;  // writes wait during each
+constexpr Duration kAfterTransfer = 2 * kSecond;  // Transfers are spaced out, because writes wait during each one.
 
-// Its callers run at the end of every turn while they wait. So it begins a turn only if the feed has written something,
-// or each end of a turn would ask for another.
+// Callers retry this at the end of every event loop iteration. begin_turn() schedules another such end, so it is called
+// only if the feed has written something. Otherwise the loop would spin.
 bool prepare_feed(CommandRunner& runner, bool hands_over) {
   const size_t open_bytes = runner.batches().open_bytes();
   const bool is_prepared = runner.batches().feed().prepare(hands_over);
@@ -42,7 +42,7 @@ bool Leadership::directs() const {
 void Leadership::step(const consensus::Input& input) {
   if (const auto* transfer = std::get_if<consensus::Transfer>(&input)) {
     const bool may_go = prepare_feed_for_transfer();
-    batches().propose_open();  // afterwards it would be refused
+    batches().propose_open();  // The log refuses proposals once the transfer has begun.
     if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
     const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_copies());
     transfer_ = waits ? std::optional(*transfer) : std::nullopt;
@@ -51,8 +51,9 @@ void Leadership::step(const consensus::Input& input) {
   replica_.log.step(input);
 }
 
-// The successor writes no gap for a transfer. So a leader that may still owe one for the failover before must not hand
-// over yet. A range that is closed has committed all its writes, and may propose nothing more.
+// After a transfer, the next leader adds no gap marker to the feed. So this leader must not hand over while it may
+// still have to write one for the previous failover. A range that is closed for a split or merge has committed all its
+// writes, and may propose nothing more.
 bool Leadership::prepare_feed_for_transfer() {
   if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
   if (!directs()) return !replica_.succession.is_unsettled;
@@ -75,7 +76,8 @@ void Leadership::tick() {
     gate_.expire();
     replica_.touch();
   }
-  if (runner_->has_ready() && leads()) replica_.touch();  // A transfer has failed.
+  // Resumes the commands that waited during a failed leadership transfer.
+  if (runner_->has_ready() && leads()) replica_.touch();
   runner_->evaluator().vectors()->trim(replica_.loop.now());
   runner_->reassure_peers();
   runner_->background().watch_scripts();
@@ -88,7 +90,8 @@ bool Leadership::idle() const {
 
 void Leadership::give_up_pending() {
   const consensus::ReplicatedLog& core = replica_.core();
-  leads_from_ = core.last_index();  // first: nothing may be run again here without the effects that are pending
+  // Set this first, so that no rerouted command runs here before the pending writes are applied.
+  leads_from_ = core.last_index();
   end(!runner_->ended() && core.role() == consensus::Role::kLeader && core.term() == term_);
 }
 
@@ -104,8 +107,8 @@ void Leadership::end(bool same_term) {
   blocking_.answer_dismissed();
 }
 
-// An order of the system range (docs/design/replication.md) enters the range's own log first. So every later leader
-// goes on with it, and none follows an older one.
+// Takes the next step of a move, split or merge that the system range has ordered (docs/design/replication.md). The
+// order is first written to the range's own log, so every later leader continues it and none follows an older one.
 void Leadership::pursue(const sharding::RangeDescriptor& row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
@@ -142,7 +145,8 @@ void Leadership::prepare_split() {
   close_and_propose({ShapeEntry::Step::kSplit, replica_.shape});
 }
 
-// Commands that have effects get their replies. The others are handed back, and what they have begun is deleted.
+// Stops taking commands, and proposes a change of the descriptor once all pending writes are applied. Waiting commands
+// are rerouted, and their partial large writes are deleted.
 void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!runner_->write_stager().load()) return;
   if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;

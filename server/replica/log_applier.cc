@@ -9,8 +9,8 @@ namespace cairn::server {
 namespace {
 constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
 
-// The first operations of an entry that may be applied apart from the others; `count`: at most so many, then what there
-// were. Everything behind a CLEAR belongs together with it.
+// Returns the first operations of an entry that can be applied separately. `count` is the maximum on input and the
+// actual number on output. A CLEAR is never separated from the operations after it.
 std::string_view first_part(std::string_view operations, size_t& count) {
   storage::BatchReader reader(operations);
   storage::Op op;
@@ -55,7 +55,7 @@ void LogApplier::apply_later() {
   replica_.loop.run_later(replica_.life.guard([this] { apply_some(); }));
 }
 
-// All of them, or a turn could commit more than the next one applies.
+// Applies all deferred entries. With a limit, entries could be committed faster than they are applied.
 void LogApplier::apply_deferred() {
   CAIRN_ASSERT(deferred_ <= unapplied_.size());
   const Instant began = replica_.loop.now();
@@ -68,10 +68,10 @@ void LogApplier::apply_deferred() {
 
 void LogApplier::apply_some() {
   applying_later_ = false;
-  if (changes_tablet()) return;  // it goes on afterwards
+  if (changes_tablet()) return;  // Applying resumes when the change of the tablet has finished.
   if (deferred_ > 0) apply_deferred();
   size_t left = replica_.options.operations_at_once;
-  bool held = false;  // by a split
+  bool held = false;  // True: a split entry cannot be applied yet.
   while (!unapplied_.empty() && left > 0 && !held) {
     const consensus::Entry entry = unapplied_.front();
     const bool done = apply_part(entry, left);
@@ -83,10 +83,10 @@ void LogApplier::apply_some() {
   if (replica_.log.report_applied()) replica_.log.carry_out();
 }
 
-// True: that was the last part of the entry. `operations_left` goes down.
+// Applies the next part of an entry, and subtracts its operations from `operations_left`. True: the entry is complete.
 bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_left) {
   storage::AppliedPosition position = replica_.tablet.applied();
-  if (entry.index <= position.index) return true;  // replayed: the tablet had made it durable
+  if (entry.index <= position.index) return true;  // The tablet has this entry already, as in a replay after a restart.
   position.index = entry.index;
   position.term = entry.term;
   if (entry.type == consensus::EntryType::kShape) return apply_shape(entry, position);
@@ -101,7 +101,8 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
       replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
-  const std::optional<CutMark> cut = cut_marked_by(data->operations);  // It leaves no row, and so no further SSTable.
+  // The marker of a consistent snapshot is not stored as a row, so it causes no additional SSTable.
+  const std::optional<CutMark> cut = cut_marked_by(data->operations);
   const std::string_view operations = cut ? "" : data->operations.substr(part_place_);
   size_t count = operations_left;
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
@@ -114,7 +115,8 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   replica_.intents.applied(part);
   if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
-  operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);  // about
+  // The number of operations in a whole entry is estimated from its size.
+  operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);
   parts_applied_ = last ? 0 : parts_applied_ + count;
   part_place_ = last ? 0 : part_place_ + part.size();
   if (last) {
@@ -133,10 +135,12 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
 // False: the entry is not applied yet.
 bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position) {
   const auto shape = ShapeEntry::decode(entry.payload.view());
-  if (leadership_) replica_.log.step(consensus::Read{0});  // its round tells the followers of the commit at once
+  // A read triggers heartbeats, which tell the followers of the commit at once.
+  if (leadership_) replica_.log.step(consensus::Read{0});
   if (!shape) return skip({ErrorCode::kCorruption, "a shape entry is malformed"});
   if (shape->step == ShapeEntry::Step::kSplit) {
-    if (!sound() || replica_.loop.now() < reshape_at_) return false;  // a snapshot from behind the entry mends damage
+    // A corrupt replica does not split. It waits for a snapshot that was taken after this entry.
+    if (!sound() || replica_.loop.now() < reshape_at_) return false;
     reshape_at_ = replica_.loop.now() + kAfterFailedSplit;
     begin_reshape();
     replica_.host.split(replica_.self, shape->range, position);
@@ -152,7 +156,8 @@ bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::Appli
   return true;
 }
 
-// The result is true, for nothing is left to do with the entry.
+// Skips an entry that cannot be applied, and reports the replica as failed. Always returns true: the entry is done
+// with.
 bool LogApplier::skip(const Error& error) {
   skipped_ = true;
   replica_.write_receipts.missed_up_to(replica_.core().commit_index());

@@ -11,7 +11,8 @@ constexpr uint64_t kScanPageRows = 8192, kScanPageBytes = 2U << 20U;
 constexpr uint64_t kScanValueBytes = 64;  // This is enough for the versions in any meta row or element row.
 constexpr std::string_view kFirstChunkNumber("\0\0\0\0", 4), kAfterAllChunkNumbers = "\xff\xff\xff\xff";
 
-// The first chunk of a value stands for all of them, and the rows of other collections than hashes refer to none.
+// Lets the scan skip irrelevant rows. The first chunk of a value is enough to identify it, and hashes are the only
+// collections whose elements can refer to chunks.
 std::string skip_rows_without_references(std::string_view row_key) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (key_prefix.empty() || key_prefix.size() == row_key.size()) return {};

@@ -19,7 +19,8 @@ void OrphanedChunkScan::begin() {
   if (has_given_versions(last_version) && !replica_.convergent()) finder_.emplace(last_version);
 }
 
-// Below the level, a later leader could leave further chunks behind the scan.
+// The scan waits for kListedChunksLevel. Until then, a later leader could leave new orphans in the part already
+// scanned.
 bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level() >= kListedChunksLevel; }
 
 void OrphanedChunkScan::go_on() {
@@ -69,7 +70,7 @@ void OrphanedChunkScan::take_page(const storage::RowPage& page, const storage::F
   }
   if (!rows.empty()) return;
   finder_.reset();
-  // A full disk takes the deletions, but not this row. The next leader scans the range again then.
+  // On a full disk the row that marks the scan as complete is not written, so the next leader scans again.
   if (runner_.can_store()) runner_.open_batch().put(kScannedFromRow, replica_.shape.start_key);
   if (deleted_values_ != 0)
     replica_.loop.note(LogLevel::kInfo, replica_.range,

@@ -10,13 +10,13 @@ namespace cairn::server {
 namespace {
 constexpr std::string_view kTooMuchFetched =
     "-ERR the command needs more than 536870912 bytes at once that are not in memory; ask for less\r\n";
-// For a command that cannot leave the loop, and asks for other rows each time.
+// Stops a command that cannot move to a background thread, and asks for different rows in every run.
 constexpr uint32_t kFetchRoundsMax = 10'000;
 constexpr std::string_view kTooManyFetches =
     "-ERR the command has had to wait for the disk 10000 times; nothing was changed; ask for less\r\n";
-// Each may bring strings of 32 MiB, or a whole hash; the others wait.
+// Limits concurrent page reads, because each may return 32 MiB of strings or a whole hash.
 constexpr size_t kPageFetchesMax = 16;
-// The budget never refuses a command so much, so that every value can be read.
+// A command always gets this much memory, even above the budget, so that every value can be read.
 constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 }  // namespace
 
@@ -24,8 +24,8 @@ void RowFetcher::start(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
   replica_.trace_wait(waiting.command.target(), "rows from its disk");
   storage::FetchRequest request = runner_.evaluator().take_missing(waiting.state);
-  // A prefix is read as of now: effects on it that are still pending would be neither in the overlay nor in what was
-  // read.
+  // Wait for the pending writes before reading a prefix. If they were applied during the read, they would be neither in
+  // the overlay nor in the result.
   const uint64_t barrier = request.prefixes.empty() ? 0 : runner_.batches().newest();
   runner_.batches().after(
       barrier, [this, id = waiting.id, request = std::move(request)]() mutable { fetch(id, std::move(request)); });

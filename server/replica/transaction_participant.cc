@@ -18,12 +18,15 @@
 namespace cairn::server {
 namespace {
 
-// A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
+// A lock request is dropped when its coordinator has been silent for this long. So a granted lock has at least half of
+// its lease left.
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kResolveAgainAfter = kSecond;
 constexpr Duration kChangeWaitTime = 4 * kSecond;
-constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
-// A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
+// A key stays reserved for a woken client for at most this long, in case its node has failed.
+constexpr Duration kReservationTime = 100 * kMillisecond;
+// If the open transactions do not finish within the drain time, the range accepts new ones for an equal time, and then
+// drains for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
 
 constexpr std::string_view kUndecided =
@@ -55,7 +58,7 @@ bool wants_to_write(const CommandCall& call) {
   return is_lock_step(call) ? !only_reads(call) : (call.spec->flags & kWrite) != 0;
 }
 
-// A step may lock the whole range if it is the first in line, and nobody else has begun anything there.
+// A request may lock the whole range if it is first in the queue, and no other command or transaction is in progress.
 bool is_range_free(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
   const auto is_under_way = [](const auto& other) {
     return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
@@ -68,7 +71,7 @@ Duration cut_time_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
-// Returns CutMark::fence_index for the step of a cut.
+// Decodes CutMark::fence_index from a request of a consistent snapshot.
 LogIndex fence_index_of(const TransactionStep& step) {
   Decoder in(step.body);
   (void)in.varint();
@@ -139,7 +142,8 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_k
                                                                                    const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   const bool reads = only_reads(call);
-  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());  // see RowView::use_key()
+  // RowView::use_key() explains why a read with additional keys cannot share locks.
+  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());
   bool names_keys = false;
   std::optional<Obstacle> found;
   const auto look_at = [&](std::string_view key) {
@@ -189,12 +193,13 @@ void TransactionParticipant::hold(WaitingCommand& waiting) {
 void TransactionParticipant::await_release(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(),
                       write_holder_ != 0 ? "a long script" : "the locks of another transaction");
-  waiting.state.turn = {};  // The holder may need the memory.
-  waiting.data_epoch = 0;   // the holder may change what it has read
+  waiting.state.turn = {};  // Release the reserved memory, which the lock holder may need.
+  waiting.data_epoch = 0;   // The lock holder may change the rows that this command has fetched.
   queues_.hold(waiting, WaitsFor::kLock);
 }
 
-// Each command that is tried asks for another end of the turn. So commands are tried only if one of them may run now.
+// Retries the commands that wait for locks, but only if one may be able to run. Each retry schedules another call, so
+// the event loop would otherwise spin.
 void TransactionParticipant::serve() {
   const WaitingCommand* whole = whole_is_wanted_before(nullptr) ? queues_.find(whole_waiter_) : nullptr;
   const bool whole_is_free =
@@ -213,18 +218,20 @@ void TransactionParticipant::tick() {
   const Instant now = replica_.loop.now();
   release_if([&](const Holder& holder) { return now >= holder.lease_end; });
   change_waiters_.expire(now);
-  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
+  // Reset the backoff if drain() has not been called for a long time.
+  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
   look_after_lock_steps(now);
   std::erase_if(killed_, [now](const auto& transaction) { return now >= transaction.second; });
   released_ = released_ || (queues_.held(WaitsFor::kLock) > 0 && write_holder_ == 0);
   if (released_ || change_waiters_.any_woken()) replica_.touch();
 }
 
-// A step whose origin is silent leaves its queue. So does one whose transaction has locks here already, because those
-// before it may wait for these locks. Such a step was sent twice, or two ranges of the transaction have merged.
+// Removes waiting lock requests whose coordinator is silent. A request whose transaction already has locks here must
+// not wait either, because earlier commands may wait for those locks. That happens if it was sent twice, or if two
+// ranges of the transaction have merged.
 void TransactionParticipant::look_after_lock_steps(Instant now) {
   std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
-  std::vector<std::pair<uint64_t, bool>> leaving;  // True: it only tries its keys.
+  std::vector<std::pair<uint64_t, bool>> leaving;  // True: try the locks once. False: refuse the request.
   std::vector<std::string_view> argv;
   for (const auto& [id, waiting] : queues_.all()) {
     if (waiting.command.spec() != &kLockStep) continue;
@@ -245,7 +252,8 @@ void TransactionParticipant::try_at_once(WaitingCommand& waiting) {
   const OwnedCommand step = waiting.command;
   std::vector<std::string_view> argv;
   CommandCall call = step.call(argv);
-  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;  // They were released a moment ago.
+  // The transaction's locks have just been released, so the request may keep waiting.
+  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;
   call.spec = &kTryStep;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
@@ -296,7 +304,8 @@ ReplyDelivery TransactionParticipant::forget(const CommandCall& call, RespWriter
   return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
 }
 
-// The origin releases its locks, or another node asks the anchor for its decision.
+// Handles a release by the coordinator, or another node's question to the anchor (the range that records the decision)
+// whether the transaction has committed.
 ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
@@ -344,7 +353,8 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
   if (!step.keys.empty())
     replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});
 
-  // From here on it stands in no line: those in front of it there may be waiting for its locks.
+  // Continue as a plain read of rows, which bypasses the key queues. Commands in those queues may be waiting for the
+  // locks just taken.
   const std::string token = holder->token;
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = kRowsStep.name;
@@ -352,13 +362,13 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
   return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
 }
 
-// The origin of the transaction has last shown at this time that it is there.
+// Returns when the transaction's coordinator last confirmed that it still waits for the locks.
 Instant TransactionParticipant::last_wanted(std::string_view id, Instant arrived) const {
   const auto renewed = awaiting_.find(id);
   return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
 }
 
-// A step that has waited in line is the first one there, and has found its keys free.
+// Whether the locks can be granted now. A kLockStep has waited in the queues, so its keys are known to be free.
 bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
   const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
@@ -371,7 +381,7 @@ bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, co
   });
 }
 
-// The attempt of a blocked client watches its keys.
+// Only a blocked client's attempt can use a reservation. Such a request is recognized by its `watches` flag.
 KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
   const TransactionStep step = TransactionStep::of(call.argv);
   KeyNames redeemed;
@@ -386,7 +396,7 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
   return redeemed;
 }
 
-// The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
+// The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
 ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   Holder* holder = holder_of(TransactionStep::of(call.argv));
   if (holder == nullptr) return say(reply, kLocksLost);
@@ -410,11 +420,12 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || misses_index(step))
     return say(reply, kLocksLost);
-  // An origin that knows an older feed may have left events out.
+  // A coordinator with outdated feed settings may have left events out.
   if (const Feed& feed = runner_.batches().feed().feed();
       feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
     return say(reply, kLocksLost);
-  // An older origin does not name its fence, so its writes for an import would look like those of a client.
+  // Refuse effects that were evaluated before an import began or ended. Below this level, coordinators do not send the
+  // import fence, so the check would mistake an import's writes for a client's.
   if (replica_.host.level() >= kLiveUndoLevel && !runner_.batches().admits_effects(step_word(step, StepWord::kFence)))
     return say(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
@@ -436,14 +447,14 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-// The next script here sees a later TIME than that of the transaction. A clock that is far ahead does not spread.
+// Ensures that the next script here sees a later TIME than the transaction did. A time far in the future is ignored.
 void TransactionParticipant::note_script_time(const TransactionStep& step) {
   const uint64_t time_us = step_word(step, StepWord::kScriptTime);
   if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
     replica_.script_us = time_us;
 }
 
-// The origin has older definitions than this range, and they may have made it publish too little or too much.
+// Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
 bool TransactionParticipant::misses_index(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().indexes();
   if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
@@ -460,7 +471,8 @@ ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWrite
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
-    if (killed_.contains(TransactionStep::of(call.argv).id)) return say(reply, kScriptKilled);  // It has not prepared.
+    // A killed script has prepared no writes in this range.
+    if (killed_.contains(TransactionStep::of(call.argv).id)) return say(reply, kScriptKilled);
     return confirm(call, reply, kStepDone, runner_.batches().newest());
   }
   const size_t start = reply.size();
@@ -504,10 +516,12 @@ std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& st
   return locks_.empty() ? kStepDone : kKeysTaken;
 }
 
-// It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
+// Locks the range for a consistent snapshot, and writes its marker to the log. This reads no rows, so it need not wait
+// for running commands. They are held back when they try to write.
 std::string TransactionParticipant::mark(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
-  // If this node has not heard of the fence yet, it would acknowledge writes that the backup before a restore lacks.
+  // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
+  // the backup taken before the restore.
   const LogIndex fence_index = fence_index_of(step);
   if (fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, fence_index);
   if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
@@ -529,7 +543,8 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
   return std::string(kKeysTaken);
 }
 
-// Writes go on at once. Only the answer waits until the mark is committed, and this leader is confirmed.
+// Releases the lock of a consistent snapshot. Writes continue at once, but the reply waits until the marker is
+// committed and the leadership is confirmed.
 ReplyDelivery TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
   const TransactionStep step = TransactionStep::of(call.argv);
   if (drain_time_ == 0) drains_until_ = 0;
@@ -582,9 +597,9 @@ void TransactionParticipant::release_if(Test test) {
   }
 }
 
-// A read passes shared locks, and deletes a key that has expired.
+// Even a key with a shared lock can change: a read does not wait for such locks, and deletes the key if it has expired.
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
-  // An origin of an older build would never give back a reservation that it does not need.
+  // Reserve keys only if all nodes support that. An older coordinator would never return an unused reservation.
   if (!change_waiters_.empty())
     change_waiters_.changed(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 namespace {
-// The other commands walk over keys, or are the node's own.
+// Whether the command must declare every key that it reads. Scans and most internal commands need not.
 bool promises_to_declare(const CommandSpec& spec) {
   if (is_internal(spec.name)) return (spec.flags & (kCarriesTransaction | kCarriesAttempt | kRunsScripts)) != 0;
   return key_positions(spec).any();

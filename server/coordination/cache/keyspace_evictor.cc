@@ -18,12 +18,14 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kSizesToldEvery = kSecond;
-constexpr uint64_t kSizeNewsShare = 256;  // A change by this part of the limit is told before the next tick.
+// A size change above 1/256 of the limit is reported to the other nodes at once, without waiting for the next tick.
+constexpr uint64_t kSizeNewsShare = 256;
 constexpr Duration kAwaitApplied = kMillisecond;
 // A write that waits here may belong to a transaction that has locked the only victims of another node. So the writes
 // run when none of them was admitted for this long.
 constexpr Duration kHeldForSizeMax = 250 * kMillisecond;
-constexpr Duration kExhaustedTrusted = kSecond;  // Later, any write makes the walk go through the range again.
+// A scan that found no evictable key is trusted for this long. After that, any write causes a new scan of the range.
+constexpr Duration kExhaustedTrusted = kSecond;
 // An eviction frees up to one key too much in each range. Where keys are large, fewer ranges evict at once.
 constexpr uint64_t kLargeKeyBytesMin = 4096, kOvershootShare = 128;
 // One command evicts at most so many keys, which takes about two milliseconds.
@@ -88,7 +90,8 @@ void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
 
 bool KeyspaceEvictor::admits(RangeId range) {
   if (passing_ || balance_.admits()) return true;
-  // An eviction may stand behind a long command that has claimed one of its keys, and that needs to write its pieces.
+  // An eviction may be queued behind a long command that holds one of its keys. That command has to write in order to
+  // finish, so holding back writes any longer would deadlock.
   const auto own = led_.find(range);
   if (own != led_.end() && own->second.evicting && loop_.now() >= own->second.evicting_since + kHeldForSizeMax)
     return true;
@@ -130,8 +133,8 @@ void KeyspaceEvictor::step() {
   } else if (search_.needs_survey() && balance_.own_evictable_bytes() > 0) {
     search_.advance(estimate_victim_count(balance_.own_excess()));
   }
-  // Deletions may keep a keyspace without victims unmeasured for ever. Its writes run or are refused after one
-  // measuring.
+  // If nothing can be evicted, waiting writes run or are refused after one measurement. Waiting for an exact size could
+  // take forever while deletions keep arriving.
   resume_writes((balance_.lacks_victims() && just_measured_) || loop_.now() >= held_since_ + kHeldForSizeMax);
   ticked_ = just_measured_ = false;
 }
@@ -205,12 +208,12 @@ void KeyspaceEvictor::report_to_peers() {
   told_no_victims_ = balance_.lacks_victims();
 }
 
-// With `all` the writes run whatever the balance says.
+// Lets the writes that wait for the size limit run, if the SizeBalance admits them. With `all` they run in any case.
 void KeyspaceEvictor::resume_writes(bool all) {
   if (!holds_ || (!all && !balance_.admits())) return;
   holds_ = false;
   passing_ = all;
-  // The range that comes first takes most of what is admitted, so they take turns.
+  // The range that resumes first uses most of the free space, so the order rotates.
   std::vector<RangeId> order;
   for (const auto& [range, own] : led_) order.push_back(range);
   if (!order.empty()) std::ranges::rotate(order, order.begin() + static_cast<ptrdiff_t>(++resumptions_ % order.size()));
@@ -222,7 +225,8 @@ void KeyspaceEvictor::resume_writes(bool all) {
 
 void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
   Replica& replica = *ranges_.find(range);
-  // A new leader may not have applied the evictions of the one before until it takes commands.
+  // A new leader measures only once it accepts commands. Before that, it may not have applied its predecessor's
+  // evictions.
   if (!own.needs_measuring || own.measuring || own.evicting || (!own.measured && !replica.leads())) return;
   const LogIndex applied = replica.applied();
   const bool at_rest = applied >= replica.core().last_index() && !replica.has_unproposed();
@@ -250,7 +254,8 @@ void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
       })));
 }
 
-// The sum includes `written` and `freed` of what the range has counted.
+// Stores a finished measurement. `written` and `freed` are the parts of the range's counters that `sum` already
+// reflects.
 void KeyspaceEvictor::record_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed) {
   const auto at_least_zero = [](int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); };
   RangeSize size{own.generation, at_least_zero(sum.bytes), at_least_zero(sum.rows), at_least_zero(sum.expiring),
@@ -265,7 +270,7 @@ void KeyspaceEvictor::record_size(LedRange& own, const storage::RowSum& sum, uin
 
 // ---- eviction ----
 
-// Returns about how many victims have so many bytes. Too many do no harm, because an eviction stops at its bytes.
+// Estimates how many keys must be evicted to free `bytes`. Too many do no harm, because the command stops at that size.
 uint64_t KeyspaceEvictor::estimate_victim_count(uint64_t bytes) const {
   uint64_t all_bytes = 0, keys = 0;
   for (const auto& [range, own] : led_) {
@@ -291,7 +296,7 @@ void KeyspaceEvictor::evict() {
   std::vector<Victim>& victims = search_.victims();
   if (victims.empty()) return search_.advance(estimate_victim_count(balance_.own_excess()));
   struct Batch {
-    KeyspaceId rows;  // The id in the rows of its keys. It tells the databases of a range apart.
+    KeyspaceId rows;  // The id with which the row keys begin. It identifies the database.
     std::vector<std::string> keys = {};
   };
   std::map<RangeId, Batch> batches;
@@ -317,7 +322,7 @@ void KeyspaceEvictor::evict() {
     const KeyspaceId rows{get_big_u32(victim.meta_key.data())};
     const auto batch = batches.find(victim.range);
     const size_t most = replica->shape().has_indexes() ? kIndexedEvictedAtOnce : kEvictedAtOnce;
-    // A range is measured between two evictions, if that is due.
+    // Postpone the key if its range is still evicting or has to be measured first, or if the batch cannot take it.
     if (own->second.evicting || (own->second.needs_measuring && !own->second.measuring && own->second.freed > 0) ||
         (batch != batches.end() ? batch->second.rows != rows || batch->second.keys.size() == most
                                 : batches.size() == ranges_max)) {
@@ -344,8 +349,9 @@ void KeyspaceEvictor::evict() {
   if (chosen > 0 || victims.empty()) wake();
 }
 
-// The writes that wait for the limit may be what holds all victims, as when one list fills the keyspace. So they run
-// now, and the first victim that is free afterwards goes before another write can take it.
+// All victims are in use, possibly by the very writes that wait for the size limit, as when one list fills the
+// keyspace. So this lets those writes run, and evicts the first victim that is free afterwards, before another write
+// can take it.
 void KeyspaceEvictor::unblock_busy_victims(const std::vector<Victim>& in_use) {
   resume_writes(true);
   balance_.let_one_write_pass();
@@ -366,7 +372,7 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
   LedRange& own = led_.at(range);
   own.evicting = true;
   own.evicting_since = loop_.now();
-  own.freed += bytes;  // The reply corrects this.
+  own.freed += bytes;  // This is an estimate, which the reply corrects.
   balance_.evicting(bytes);
   const auto answered = [this, range, serial = own.serial, bytes](std::string_view reply) {
     const Evicted evicted = decode_bulk<Evicted>(reply).value_or(Evicted());
@@ -374,7 +380,7 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
     counters_.keyspaces.of(keyspace_).evicted += evicted.keys;
     if (evicted.keys == 0) paused_until_ = loop_.now() + kEvictionPause;
     if (evicted.keys > 0) victim_bytes_ = evicted.bytes / evicted.keys;
-    // The figure fades while the keys of the keyspace are replaced.
+    // The estimate of the largest key decays as eviction replaces the contents of the keyspace.
     const double replaced =
         std::min(static_cast<double>(evicted.bytes) / static_cast<double>(limit_.max_bytes + 1), 1.0);
     large_key_bytes_ -= static_cast<uint64_t>(static_cast<double>(large_key_bytes_) * replaced / 2);
@@ -385,7 +391,7 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
     if (done == nullptr || leader == nullptr) return;
     done->evicting = false;
     done->freed = less_or_zero(done->freed + evicted.bytes, bytes);
-    // A command that was given up may still commit.
+    // An eviction that has returned an error may still commit, so wait for the whole log in that case.
     done->evicted_at = reply.starts_with('-') ? leader->core().last_index() : leader->cache().answered_index();
     done->needs_measuring = true;
   };

@@ -1,5 +1,6 @@
-// Keeps one keyspace within its size limit, as far as that is up to this node (docs/design/storage.md#eviction).
-// It weighs the ranges that are led here, tells the other nodes, walks through the keys, and evicts the worst ones.
+// Does this node's part in keeping one keyspace within its size limit (docs/design/storage.md#eviction). It measures
+// the ranges that this node leads, reports their sizes to the other nodes, evicts the keys that the VictimSearch finds,
+// and holds back writes while eviction lags.
 #pragma once
 
 #include <map>
@@ -20,7 +21,7 @@ class Replica;
 
 // All work happens in step(), which runs as a task of its own. So it never calls a replica that is on the stack.
 // Invariant: a range is not measured while an eviction of its keys is unanswered or unapplied. So the freed bytes are
-// either in the weight or in `freed`, and never in both or neither.
+// either in the size or in `freed`, and never in both or neither.
 // Thread safety: on the range loop.
 class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
  public:
@@ -29,7 +30,7 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
       : DataPlanePart(part), ranges_(ranges), router_(router), uses_(uses), keyspace_(keyspace) {}
 
   void set_limit(const SizeLimit& limit);
-  void stop() { life_.end(); }  // No task and no answer reaches it afterwards.
+  void stop() { life_.end(); }  // Cancels all pending tasks and callbacks.
   void tick();
   void take(const RangeSizesFrame& frame);
   void take(NodeId from, const EvictionRanksFrame& frame);
@@ -73,22 +74,22 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
   SizeLimit limit_;
   SizeBalance balance_;
   LedRanges led_;
-  std::map<RangeId, Heard> heard_;  // The last size of each range that has had another leader, or none.
+  std::map<RangeId, Heard> heard_;  // The last known size of each range that this node does not lead.
   uint64_t serials_ = 0, resumptions_ = 0;
-  uint64_t written_ = 0;  // The bytes that were written since measuring was last due.
+  uint64_t written_ = 0;  // The bytes written since all ranges were last scheduled for measurement.
   VictimSearch search_{*this, {*this, ranges_, uses_, limit_, balance_, led_, life_}};
   uint64_t large_key_bytes_ = 0;        // The size of the largest key that was written or evicted lately.
-  uint64_t victim_bytes_ = UINT64_MAX;  // The mean weight of the keys of the last eviction.
+  uint64_t victim_bytes_ = UINT64_MAX;  // The mean size of the keys of the last eviction.
   RangeSizesFrame told_;
   Instant told_at_ = 0;
   bool told_no_victims_ = false;
   bool evaluating_own_ = false;  // The next write is an eviction, which adds nothing to the size.
-  Instant paused_until_ = 0;     // The last eviction has achieved nothing.
+  Instant paused_until_ = 0;     // Eviction pauses until this time, after an attempt that freed nothing.
   Instant held_since_ = 0;
   bool woken_ = false, timer_set_ = false;
   bool ticked_ = false, just_measured_ = false;
   bool holds_ = false;    // A write may be waiting for the limit.
-  bool passing_ = false;  // The writes that wait may run now, whatever the balance says.
+  bool passing_ = false;  // While this is set, writes are admitted even above the limit.
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,6 @@
-// Knows how the ranks of an eviction policy are distributed over the keys of a keyspace, on this node and on the
-// others. So a sample of neighbours loses only keys that are among the worst of the whole keyspace. Pure.
+// Estimates the distribution of eviction ranks over a keyspace. A sample consists of adjacent keys, which may all be
+// hot. Comparing it with this distribution ensures that only keys among the worst of the whole keyspace are evicted.
+// Pure.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +15,11 @@
 
 namespace cairn::server {
 
-// The worst sixth of the keys may go. The others age while the walk goes round, so it finds a quarter of them due.
+// The worst sixth of the keys may be evicted. The others age during a pass of the scan, so about a quarter of the keys
+// qualify by the time that it reaches them.
 inline constexpr double kEvictableFraction = 1.0 / 6;
 
-// Keeps some hundred landmarks: evenly spaced keys of the walk's last round that were not chosen as victims.
+// Keeps a few hundred landmarks: evenly spaced keys from the last pass of the scan that were not chosen as victims.
 class RankSurvey {
  public:
   static constexpr size_t kLandmarksMax = 512, kQuantiles = 32;
@@ -25,18 +27,18 @@ class RankSurvey {
   struct Landmark {
     uint64_t rank = 0;
     RangeId range;
-    uint64_t use_hash = 0;  // It finds the key in the KeyUseTable.
-    uint64_t position = 0;  // The walk had passed so many rows at the end of the key's sample.
+    uint64_t use_hash = 0;  // Identifies the key in the KeyUseTable.
+    uint64_t position = 0;  // The value of rows() at the end of the key's sample.
   };
 
-  // The walk has passed `rows` for this sample, and passes `round_rows` before it returns to a key.
+  // Takes landmarks from a sample. `rows` were scanned for it, and a full pass over the ranges has `round_rows` rows.
   void add(std::span<const Victim> sample, uint64_t rows, uint64_t round_rows);
   // `rerank` brings the rank of a landmark up to date. If it returns false, the landmark is dropped.
   void refresh(const std::function<bool(Landmark&)>& rerank);
   // Drops the landmarks of the last sample from this rank on, because their keys are going to be evicted.
   void drop_victims(uint64_t rank);
 
-  uint64_t rows() const { return position_; }  // The rows that were passed for all samples.
+  uint64_t rows() const { return position_; }  // The number of rows scanned for all samples.
   // Returns the lowest rank of the worst `fraction` of the keys, or 0 if there are no landmarks.
   uint64_t cutoff(double fraction) const;
   // Returns the worst rank of each of kQuantiles equal parts of the keys, the highest first. Empty: no landmarks.

@@ -5,9 +5,10 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kSlackShare = 32;  // Writes wait when the size may be this part of the limit above it.
+constexpr uint64_t kSlackShare = 32;  // Writes wait when the size may exceed the limit by more than 1/32.
 constexpr uint64_t kWeighingShare = 128, kWeighingBytesMax = 1U << 20U;
-constexpr uint64_t kLimitCounted = uint64_t{1} << 62U;  // No sum overflows below this.
+// Larger limits are capped at this value, so that no sum overflows.
+constexpr uint64_t kLimitCounted = uint64_t{1} << 62U;
 constexpr int64_t kCreditMax = 1 << 20;
 
 double evictable_bytes(const RangeSize& size, EvictionPolicy policy) {
@@ -29,14 +30,16 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
   keys_ = 0;
   for (const auto& [size, leader] : ranges) {
     keys_ += evictable_keys(size, limit.policy);
-    // A silent leader may have evicted its share. The others must not give up their keys for its old size.
+    // A leader that has stopped reporting may have evicted keys since. Its range counts with at most an equal share of
+    // the limit, so that other nodes do not evict because of a stale size.
     size_ += leader == Range::Leader::kSilent ? std::min<uint64_t>(size.bytes, limit_ / ranges.size()) : size.bytes;
     if (leader == Range::Leader::kThisNode) own += evictable_bytes(size, limit.policy);
     if (leader == Range::Leader::kPeer) of_peers += evictable_bytes(size, limit.policy);
   }
   const uint64_t excess = size_ - std::min(size_, limit_);
   lacks_victims_ = excess > 0 && own + of_peers == 0;
-  // Where every key may go, such an excess consists of the pieces of unfinished writes, which end as victims too.
+  // Under an allkeys policy, an excess without victims consists of unfinished large writes. They become evictable when
+  // they finish, so the keyspace does not count as full.
   full_ = lacks_victims_ && (limit.policy == EvictionPolicy::kNoEviction || is_volatile(limit.policy));
   own_bytes_ = static_cast<uint64_t>(own);
   peers_can_evict_ = of_peers > 0;

@@ -13,8 +13,8 @@ namespace cairn::server {
 // Returns the number of the range's keys that the policy may evict.
 uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy);
 
-// Invariant: only what was measured makes keys go. A write that has not been measured may have replaced a value, so it
-// can only make other writes wait.
+// Invariant: only measured sizes cause evictions. A write that has not been measured yet may just have replaced a
+// value, so it can only make other writes wait.
 class SizeBalance {
  public:
   struct Range {
@@ -23,18 +23,19 @@ class SizeBalance {
     Leader leader = Leader::kThisNode;
   };
 
-  // The part of its evictable bytes with which each side counts when the excess is shared.
+  // The fractions of the evictable bytes, on this node and on the others, that are among the coldest of the keyspace.
+  // The excess is divided in proportion to these cold bytes.
   struct ColdFractions {
     double own = 1, of_peers = 1;
   };
 
-  void set_cold_fractions(ColdFractions fractions) { fractions_ = fractions; }  // They hold from the next update() on.
+  void set_cold_fractions(ColdFractions fractions) { fractions_ = fractions; }  // Takes effect at the next update().
   // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unmeasured` is what this node's leaders
   // have written and not measured since. A limit of 0 admits everything.
   void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured);
   void wrote(uint64_t bytes);
   void evicting(uint64_t bytes) { evicted_since_report_ += bytes; }
-  void note_peer_report() { evicted_since_report_ = 0; }  // Another node has told its sizes.
+  void note_peer_report() { evicted_since_report_ = 0; }  // Another node has reported its sizes.
   void let_one_write_pass();
 
   uint64_t size() const { return size_; }
@@ -42,13 +43,15 @@ class SizeBalance {
   uint64_t own_evictable_bytes() const { return own_bytes_; }
   bool peers_can_evict() const { return peers_can_evict_; }
   bool is_near_limit() const { return size_ >= limit_ - limit_ / 8; }
-  bool lacks_victims() const { return lacks_victims_; }  // It is above its limit, and no key can be evicted.
-  bool full() const { return full_; }  // It lacks victims and will get none, so writes that add data are refused.
+  // The keyspace exceeds its limit, and no key can be evicted now.
+  bool lacks_victims() const { return lacks_victims_; }
+  bool full() const { return full_; }  // No key will become evictable either, so writes that add data are refused.
   uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
-  // False: writes wait. A keyspace that lacks victims admits them once no deletion can have been overlooked.
+  // False: writes have to wait. Without evictable keys they wait only until earlier writes are measured, because those
+  // may have freed space.
   bool admits() const;
-  uint64_t bytes_between_measurements()
-      const;  // When so many bytes are written, the ranges are measured before the next tick.
+  // After this many written bytes, the ranges are measured without waiting for the next tick.
+  uint64_t bytes_between_measurements() const;
 
  private:
   uint64_t ceiling() const;
@@ -57,9 +60,11 @@ class SizeBalance {
   uint64_t unmeasured_ = 0, keys_ = 0, own_bytes_ = 0;
   bool lacks_victims_ = false, full_ = false, peers_can_evict_ = false;
   ColdFractions fractions_;
-  // Until the other nodes tell how they have evicted their shares, the rest of the excess is theirs.
+  // The bytes evicted here since another node last reported. They count against this node's share, so that it does not
+  // evict the shares of the others too.
   uint64_t evicted_since_report_ = 0;
-  // Above the ceiling, writes may add half of what the size falls. So they go on after a limit was lowered by much.
+  // Far above the limit, writes may add half as many bytes as eviction frees. So they do not stall after the limit was
+  // lowered by a large amount.
   int64_t credit_ = 0;
 };
 

@@ -22,8 +22,8 @@ SizeLimits::SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& r
 
 SizeLimits::~SizeLimits() = default;
 
-// A later piece of an import needs the earlier ones, so nothing is evicted meanwhile. A restore is not even refused:
-// the backup of a cache under load holds a little more than its limit.
+// Returns the limit that applies now. Nothing is evicted during an import, because later pieces of a value need the
+// earlier ones. A restore may even exceed the limit, because the backup of a busy cache is slightly larger than that.
 SizeLimit SizeLimits::enforced(KeyspaceId keyspace, SizeLimit limit) const {
   const Imports imports = node_.directory.imports();
   const auto import = imports.find(keyspace);
@@ -69,7 +69,7 @@ void SizeLimits::follow(Replica& replica) {
   storage::Tablet& tablet = replica.tablet();
   const bool begins = state.limited && !tablet.weighs().value_or(false);
   tablet.weigh(state.limited);
-  // A follower weighs its rows too, so that it knows their size when it is elected.
+  // Followers measure their size too, so that they know it when they are elected.
   if (begins) tablet.count([](const Result<storage::RowSum>& /*sum*/) {});
 }
 
@@ -102,7 +102,8 @@ void SizeLimits::wrote(const Replica& replica, size_t bytes) {
     evictor->second->wrote(replica, bytes);
 }
 
-// A connection keeps the stand-in of a vacant number until its next command with keys.
+// A connection that selected a database number without a keyspace holds a placeholder id until its next command with
+// keys. This returns the real id if the keyspace has been created since.
 KeyspaceId SizeLimits::resolved(KeyspaceId keyspace) const {
   if (!is_vacant(keyspace)) return keyspace;
   for (const auto& [id, record] : node_.directory.keyspaces()) {

@@ -1,5 +1,5 @@
-// The size limits of all keyspaces on one node (docs/using/cache.md). It tells the replicas what the directory says,
-// has a KeyspaceEvictor for each keyspace with a limit, and owns the table of uses that they share.
+// Enforces the size limits of all keyspaces on one node (docs/using/cache.md). It passes the configured limits to the
+// replicas, runs a KeyspaceEvictor for each keyspace with a limit, and owns their shared table of LRU and LFU data.
 #pragma once
 
 #include <map>
@@ -24,7 +24,7 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   ~SizeLimits() override;
 
   void follow_directory();
-  void follow(Replica& replica);  // The replica is new, or has got a snapshot.
+  void follow(Replica& replica);  // Passes the limit to a replica that is new or has installed a snapshot.
   void tick();
   void on_frame(NodeId from, std::string_view frame);
 
@@ -50,7 +50,7 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   RangeRouter& router_;
   SystemRowStore& system_rows_;
   KeyUseTable uses_;
-  bool follows_ = false;                    // The directory has been whole at least once.
+  bool follows_ = false;                    // The limits have been read from the directory at least once.
   std::map<KeyspaceId, SizeLimit> limits_;  // The keyspaces with a limit or a policy, as the replicas know them.
   std::map<KeyspaceId, std::unique_ptr<KeyspaceEvictor>> evictors_;
 };

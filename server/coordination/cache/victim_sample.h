@@ -15,14 +15,14 @@ namespace cairn::server {
 inline constexpr size_t kSampledPerVictim = 4;
 
 struct Victim {
-  uint64_t rank = 0;  // The key with the highest rank goes first.
+  uint64_t rank = 0;  // The key with the highest rank is evicted first.
   RangeId range;
   std::string meta_key;
   uint64_t used_ms = 0;   // Under LRU and LFU: when the key was last used, by the clock of the KeyUseTable.
-  uint64_t use_hash = 0;  // Under LRU and LFU: it finds the key in that table.
+  uint64_t use_hash = 0;  // Under LRU and LFU: identifies the key in that table.
 };
 
-// `use` counts under LRU and LFU, and `random` under the random policies.
+// Returns a higher rank for a better victim. Only LRU and LFU read `use`, and only the random policies `random`.
 uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random);
 // Keeps one in kSampledPerVictim of the sample, and at least one. The highest rank comes last.
 void keep_worst(std::vector<Victim>& sample);

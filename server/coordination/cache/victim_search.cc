@@ -15,12 +15,16 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kWalkPageBytesMax = 1U << 20U;
-constexpr uint64_t kRankedKeysMin = 256;                   // A smaller keyspace is judged by single samples.
-constexpr Duration kRanksAwaitedMax = 200 * kMillisecond;  // A node of an earlier version never tells its ranks.
-// A range gets a list of its expiring keys if it has so many keys, and so many of them for each one that expires.
+// A keyspace with fewer keys needs no survey: each sample simply loses its worst keys.
+constexpr uint64_t kRankedKeysMin = 256;
+// The wait is limited, because nodes of older versions never send ranks.
+constexpr Duration kRanksAwaitedMax = 200 * kMillisecond;
+// Under a volatile policy, a range gets a list of its keys with a TTL if it has at least 512 keys, and at most one in 8
+// has a TTL.
 constexpr uint64_t kListedFromKeys = 512, kListedFromKeysPerExpiring = 8;
 constexpr uint64_t kListsShareOfBudget = 64, kListsBytesMax = 64U << 20U;
-constexpr size_t kUsesPrefetchedAhead = 8;  // Each key of a sample has its use in another line of the cache.
+// Each lookup in the KeyUseTable misses the CPU cache, so entries are prefetched this many keys ahead.
+constexpr size_t kUsesPrefetchedAhead = 8;
 }  // namespace
 
 VictimSearch::VictimSearch(const DataPlanePart& part, const Parts& parts)
@@ -67,13 +71,14 @@ void VictimSearch::plan_survey(bool is_tick) {
                   (is_tick && balance_.peers_can_evict() && balance_.size() != ranking_.sampled_at_size));
 }
 
-// False: each sample is judged by itself, and the excess is shared by bytes alone.
+// Whether victims are chosen by comparison with a survey of all keys. If not, each sample loses its own worst keys, and
+// the nodes divide the excess by their sizes alone.
 bool VictimSearch::is_ranked() const {
   const bool random = !tracks_uses(limit_.policy) && limit_.policy != EvictionPolicy::kVolatileTtl;
   return !random && balance_.keys() >= kRankedKeysMin;
 }
 
-// False: the key's range is led here no longer.
+// Updates the rank of a sampled key from its latest use. False: this node no longer leads its range.
 bool VictimSearch::rerank(RankSurvey::Landmark& landmark) const {
   Replica* replica = led_.contains(landmark.range) ? ranges_.find(landmark.range) : nullptr;
   if (replica != nullptr && tracks_uses(limit_.policy))
@@ -81,7 +86,8 @@ bool VictimSearch::rerank(RankSurvey::Landmark& landmark) const {
   return replica != nullptr;
 }
 
-// A node whose worst keys are all in use has no ranks, or the others would leave the whole excess to it.
+// A node whose worst keys are all in use reports no ranks. Otherwise the others would leave the eviction to a node that
+// cannot evict.
 NodeRanks VictimSearch::own_ranks() {
   if (avoids_busy_keys_ || !walk_.is_surveyed()) return {};
   walk_.survey().refresh([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
@@ -100,7 +106,7 @@ void VictimSearch::share_by_ranks(bool is_tick) {
   std::vector<NodeRanks> peers;
   for (const auto& [node, heard] : ranking_.heard) {
     NodeRanks& peer = peers.emplace_back(heard.node);
-    // The lowest bits of such a rank are the key's idle time, which has grown since.
+    // Under LRU and LFU, the low bits of a rank are the key's idle time, which has grown since the report.
     const uint64_t aged_ms = tracks_uses(limit_.policy) ? (now - heard.at) / kMillisecond : 0;
     for (uint64_t& rank : peer.ranks) rank += aged_ms;
   }
@@ -178,7 +184,7 @@ void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
   auto done = [this, page, range = wanted.range, serial, policy = limit_.policy](Result<storage::FetchResult> result) {
     fetching_ = false;
     owner_.refresh_led_ranges();
-    if (policy != limit_.policy) return owner_.wake();  // The walk has begun anew.
+    if (policy != limit_.policy) return owner_.wake();  // The search was restarted during the read.
     LedRange* const own = find_led_range(led_, range, serial);
     if (own == nullptr || !result) {
       walk_.skip_range();
@@ -226,7 +232,8 @@ void VictimSearch::take_page(RangeId range, LedRange& own, ExpiringKeys::Page ro
   owner_.wake();
   if (!last) return;
   if (fills_list) own.expiring->mark_filled();
-  // The census counts a hash as expiring if only its fields do, so it cannot tell this.
+  // Remember that the whole range has no evictable key. The tablet's count of expiring keys cannot show this, because
+  // it includes hashes in which only fields have a TTL.
   if (!own.found && is_volatile(limit_.policy) && own.size == own.size_at_entry && own.freed == 0) {
     own.size.exhausted = true;
     own.exhausted_at = loop_.now();

@@ -18,7 +18,7 @@ std::optional<VictimWalk::Page> VictimWalk::next_page(std::span<const Range> ran
   auto at = std::ranges::lower_bound(ranges, range_, {}, &Range::id);
   if (at == ranges.end()) at = ranges.begin();
   if (std::exchange(range_, at->id) != at->id) after_.clear();
-  // A small keyspace is sampled once, and not the same keys twice.
+  // Limit the sample to one pass over a small keyspace, so that it does not contain a key twice.
   const uint64_t lacking = rows_ < round_rows_ ? std::min(wanted, round_rows_ - rows_ + 1) : wanted;
   return Page{range_, after_, std::min(lacking, kWalkPageRowsMax)};
 }
@@ -56,7 +56,8 @@ std::vector<Victim> VictimWalk::take_worst() {
 
 std::vector<Victim> VictimWalk::take_among_worst(double fraction,
                                                  const std::function<bool(RankSurvey::Landmark&)>& rerank) {
-  // The sample is ranked anew too. Its pages may be older than the landmarks' new ranks, and would then look better.
+  // Rank the sample again too. Its idle times were read earlier than those of the landmarks, so its keys would
+  // otherwise look more recently used.
   for (Victim& key : sample_) {
     RankSurvey::Landmark current{key.rank, key.range, key.use_hash};
     if (rerank(current)) key.rank = current.rank;

@@ -1,5 +1,5 @@
-// Goes round and round through the keys of the ranges that a node leads in one keyspace, and chooses the victims of
-// each sample (docs/design/storage.md#eviction). It is given the pages that it asks for. Pure.
+// Scans the keys of the ranges that a node leads in one keyspace in an endless cycle, and chooses the victims of each
+// sample (docs/design/storage.md#eviction). The caller reads the pages that it asks for. Pure.
 #pragma once
 
 #include <functional>
@@ -17,14 +17,14 @@ namespace cairn::server {
 
 class VictimWalk {
  public:
-  // The first survey passes so many rows before a key may go, or all of them if there are fewer.
+  // The first survey scans this many rows, or all if there are fewer, before any key is evicted.
   static constexpr uint64_t kFirstSurveyRows = 65'536;
-  // After so many rows without a victim, a sample loses its worst keys whatever the survey says.
+  // After this many rows without a victim, the worst keys of a sample are evicted regardless of the survey.
   static constexpr uint64_t kBarrenRowsMax = 262'144;
 
   struct Range {
     RangeId id;
-    uint64_t rows = 0;  // The walk passes so many rows in it.
+    uint64_t rows = 0;  // The number of rows that a scan of the range visits.
   };
   struct Page {
     RangeId range;
@@ -32,19 +32,19 @@ class VictimWalk {
     uint64_t rows_max = 0;
   };
 
-  // Returns the next page of a sample for about so many victims. None: the sample is complete. `ranges` has those with
-  // a key that may go, ordered by their ids.
+  // Returns the next page to read for a sample that should yield about `victims` keys. None: the sample is complete.
+  // `ranges` lists the ranges with evictable keys, ordered by id.
   std::optional<Page> next_page(std::span<const Range> ranges, uint64_t victims);
   // Takes the keys of that page which the policy may evict. It had `rows` rows, and `after` is its last one, or empty
   // at the end of the range.
   void take_page(std::vector<Victim> keys, uint64_t rows, std::string after);
   void skip_range();  // The page could not be read.
 
-  // A complete sample ends with one of these three. The victims are sorted, and the one to go first is the last.
-  std::vector<Victim> take_worst();  // Judges the sample by itself.
+  // Call one of the next three functions when a sample is complete. Victims are sorted, with the worst key last.
+  std::vector<Victim> take_worst();  // Returns the worst keys of the sample, ignoring the survey.
   // Returns the keys of the sample that are among the worst `fraction` of all keys here. Requires: is_surveyed().
   std::vector<Victim> take_among_worst(double fraction, const std::function<bool(RankSurvey::Landmark&)>& rerank);
-  void survey_sample();  // Only learns the ranks of the sample.
+  void survey_sample();  // Adds the sample to the survey, and chooses no victims.
 
   bool has_sample() const { return !sample_.empty(); }
   bool is_surveyed() const { return surveyed_; }
@@ -58,7 +58,7 @@ class VictimWalk {
   RangeId range_;
   std::string after_;
   std::vector<Victim> sample_;
-  uint64_t rows_ = 0, ends_ = 0;  // The rows and the ends of ranges that were passed for this sample.
+  uint64_t rows_ = 0, ends_ = 0;  // How many rows and ends of ranges the scan has passed for this sample.
   uint64_t round_rows_ = 0;       // The rows of all ranges.
   bool whole_round_ = false;      // The sample has passed all ranges.
   uint64_t barren_rows_ = 0;      // The rows that were passed since the last victim.

@@ -11,19 +11,22 @@
 
 namespace cairn::server {
 namespace {
-// The state has a copy behind all keys. A split leaves one copy to each half, and a merge keeps one of each parent.
+// The feed's state is stored twice, and this second row sorts after all keys. So a split leaves one row to each half,
+// and a merge keeps one from each parent.
 constexpr std::string_view kLastStateRow = "\xff\xff\xff\xff\007feed";
 // The second format is written from kFeedGapsLevel on. It also has flags, and the sizes of inherited queues.
 constexpr char kFirstStateFormat = 'S', kStateFormat = 'T';
 constexpr uint8_t kWasWeak = 1;                // The leader has answered writes before their commit.
-constexpr uint8_t kHandedOver = 2;             // It has stopped doing so, to transfer its leadership.
+constexpr uint8_t kHandedOver = 2;             // The leader has stopped taking writes, to transfer its leadership.
 constexpr size_t kQueueRowBytes = 16U << 10U;  // A fuller row takes no further event.
 constexpr size_t kQueueRowOverhead = 64;
-constexpr size_t kEntryWithEventsMax = 72U << 20U;  // A frame carries so much, beside the receipts of the entry.
+// The largest entry that fits into a network frame together with its write receipts.
+constexpr size_t kEntryWithEventsMax = 72U << 20U;
 constexpr unsigned kRowOfEntryBits = 16;
-constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of the queue's limit.
-// Writes wait when the ranges of a keyspace have the first share of that limit together, which is 4 MiB. So the stream
-// can take all that waits in a short time. A range is always allowed the second share, or its batches would be small.
+// The queue's size is saved when it has changed by 1/64 of its limit. At 1/4 of the limit, the feed counts as lagging.
+constexpr uint64_t kSavedShare = 64, kWarningShare = 4;
+// Writes wait when the backlogs of a keyspace's ranges add up to 1/16 of the limit (4 MiB by default), so the stream
+// can catch up quickly. Each range is allowed at least 1/512, or its batches would be too small.
 constexpr uint64_t kPacedShare = 16, kLeastPacedShare = 512;
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
@@ -37,8 +40,8 @@ bool FeedQueue::is_healthy() const { return pace_.is_healthy(replica_.loop.now()
 
 bool FeedQueue::has_weak_durability() const { return is_weak(replica_.log.rule().mode); }
 
-// A transaction across ranges waits before it prepares, because after that it must be able to end. Expiry and eviction
-// ask holds_upkeep() before they make their commands.
+// Whether the command has to wait for a lagging feed. A transaction across ranges waits only before it prepares,
+// because afterwards it must be able to finish. Expiry and eviction check holds_upkeep() themselves.
 bool FeedQueue::may_bring_events(const CommandSpec& spec) {
   return (spec.flags & (kWrite | kUpkeep)) == kWrite &&
          (spec.step_kind == StepKind::kNone || spec.step_kind == StepKind::kPrepare);
@@ -57,7 +60,8 @@ bool FeedQueue::is_current() const {
 void FeedQueue::follow() {
   if (is_current()) return;
   is_weak_ = has_weak_durability();
-  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);  // It saves the state.
+  // If only the durability has changed, wake the publisher, which saves that in the stored state.
+  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);
   CAIRN_ASSERT_MSG(open_rows_.empty(), "the feed changes while commands run");
   const bool is_first_look = encoded_.empty();
   const uint64_t before = feed_.id;
@@ -125,7 +129,7 @@ void FeedQueue::seal(std::string& payload) {
     pace_.begin_waiting(replica_.loop.now());
   }
   for (const std::string& events : open_rows_) bytes_ += stored_bytes(events);
-  // Behind a healthy publisher the pace bounds the queue. It passes its limit then only by very large writes.
+  // While the publisher is healthy, nothing is dropped: throttling bounds the queue, apart from very large writes.
   const bool may_drop = CAIRN_PLANTED("feed-without-pace") || !is_healthy();
   const bool drops = (bytes_ > replica_.options.feed_queue_bytes_max && may_drop) ||
                      payload.size() + open_bytes_ > kEntryWithEventsMax;
@@ -170,7 +174,7 @@ bool FeedQueue::prepare(bool hands_over) {
   const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
   const auto distance = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
   const uint64_t drift = distance(bytes_, saved_bytes_) + distance(inherited_bytes_, saved_inherited_bytes_);
-  // The size matters most while the stream is broken, and steps are rare then.
+  // While publishing fails, every change of size is saved. The size matters most then, and retries are rare.
   const uint64_t drift_max = troubles_[0].error.empty() ? replica_.options.feed_queue_bytes_max / kSavedShare : 0;
   if (stored_ == Stored::kOutdated || is_erased_ || has_other_flags ||
       (drift > drift_max && replica_.admission.has_room()))
@@ -178,20 +182,20 @@ bool FeedQueue::prepare(bool hands_over) {
   return true;
 }
 
-// Under a weak durability a reader may have fetched a write that the failover has taken back, and no event would
-// correct its copy. A transfer loses nothing. But a leader that gives up asks for a successor in the same way, and one
-// whose transfer has failed goes on behind its flag. So only the request and the flag together prove a transfer.
-// The stored flag also tells of the durability, because a node that has just started may not know that yet.
+// Decides whether a new leader adds a gap marker to the feed. Under a weak durability, a failover may undo a write that
+// a consumer has read, and no event would correct that. A planned transfer loses nothing, but only the request to take
+// over and the stored kHandedOver together prove one: a failing leader sends the same request, and a failed transfer
+// leaves the flag behind. kWasWeak is stored because a node that has just started may not know the durability yet.
 void FeedQueue::settle_succession() {
   const bool was_transfer = replica_.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
   if (!feed_.is_on() || was_transfer || (!is_weak_ && (saved_flags_ & kWasWeak) == 0)) {
     replica_.succession.is_unsettled = false;
     return;
   }
-  // seal() settles it, so the gap is written again if the open batch is given up.
+  // Only seal() clears `is_unsettled`, so the gap is written again if the open batch is discarded.
   has_failover_gap_ = true;
   add({.kind = Notice::Kind::kFeedGap, .name = "failover"});
-  stored_ = Stored::kOutdated;  // The gap needs an entry.
+  stored_ = Stored::kOutdated;  // This forces a log entry, which carries the gap.
 }
 
 void FeedQueue::count_inherited() {
@@ -210,7 +214,7 @@ void FeedQueue::load() {
     const std::string first = result->rows[0].value_or(""), last = result->rows[1].value_or("");
     queues_ = {{own_}};
     saved_bytes_ = 0;
-    // The first format does not tell of a transfer, so the request to take over has to be enough.
+    // The first format has no flags, so the request to take over is accepted as proof of a transfer.
     saved_flags_ = kHandedOver;
     take_state(first);
     if (last != first) take_state(last);
@@ -285,7 +289,8 @@ FeedQueue::Turn FeedQueue::next_turn() const {
   return {feed_.id, queue, queue == own_, replica_.tablet.applied().index, after_, undeleted_};
 }
 
-// A step may outlast the object that has begun it. Its successor must not skip rows that nobody has deleted.
+// Whether a publishing step still matches the current position. It may have been started by an earlier FeedQueue of
+// this range, and accepting its result could then skip rows that were never deleted.
 bool FeedQueue::is_first(const Turn& turn) const {
   return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front().name &&
          turn.after == after_;
@@ -297,7 +302,7 @@ bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
   if (!page.rows.empty() || !page.is_last) return true;
   if (backlog() != 0) replica_.touch();  // The sizes are estimates, so writes may wait for a queue that is empty.
-  if (!turn.is_own) {                    // The queue had been closed before it was found empty.
+  if (!turn.is_own) {                    // An inherited queue gets no new rows, so it is finished.
     queues_.erase(queues_.begin());
     count_inherited();
     after_ = 0;
@@ -326,7 +331,7 @@ void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string
   }
   count_inherited();
   pace_.published(page.event_bytes(), replica_.loop.now());
-  replica_.touch();  // The writes that wait go on.
+  replica_.touch();  // Lets throttled writes continue.
 }
 
 void FeedQueue::note_outcome(bool of_maintenance, std::string_view error) {
@@ -334,7 +339,7 @@ void FeedQueue::note_outcome(bool of_maintenance, std::string_view error) {
   trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
   if (of_maintenance || error.empty()) return;
   pace_.failed();
-  replica_.touch();  // The writes that wait go on.
+  replica_.touch();  // Lets throttled writes continue, since none waits for a broken stream.
 }
 
 FeedQueue::Facts FeedQueue::facts() const {

@@ -35,7 +35,7 @@ LogDriver::LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::un
 
 void LogDriver::step(const consensus::Input& input) {
   core_->step(replica_.loop.now(), input, *out_);
-  replica_.touch();  // its deadline may have moved
+  replica_.touch();  // The core's next deadline may have changed.
   carry_out();
 }
 
@@ -47,7 +47,7 @@ std::optional<LogIndex> LogDriver::propose(Instant now, consensus::Proposal prop
 }
 
 void LogDriver::snapshot_installed(const consensus::SnapshotInstalled& installed) {
-  applied_reported_ = replica_.tablet.applied().index;  // this input says it
+  applied_reported_ = replica_.tablet.applied().index;  // The input below reports this index to the core.
   step(installed);
 }
 
@@ -56,7 +56,8 @@ void LogDriver::set_rule(const AckGate& rule) {
   choose_to_tell();
 }
 
-// Only as many followers tell as are needed, those next to the leader. If one is away, the disk of another counts.
+// Only as many followers as the durability needs acknowledge from memory: those that follow the leader in the list of
+// voters. If one is down, the durable acknowledgement of another follower counts instead.
 void LogDriver::choose_to_tell() {
   const std::vector<consensus::Member>& voters = core().configuration().voters;
   const auto own = std::ranges::find(voters, replica_.id, &consensus::Member::replica);
@@ -107,7 +108,7 @@ void LogDriver::send_durable(consensus::Envelope envelope) {
     send_paused();
     return send(envelope.to, envelope.message);
   }
-  // The reply to an append that came twice says less than the one before it.
+  // A newer acknowledgement replaces the delayed one, unless it confirms less, as that of a duplicate append does.
   const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
   if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
   paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
@@ -125,7 +126,7 @@ void LogDriver::record(const consensus::ProtocolEvent& event, uint64_t count) {
   events_.add(event, replica_.loop.wall_ms(), count);
 }
 
-// A convergent replica is the only voter of its log: its elections tell nothing.
+// An eventually consistent replica is the only voter of its log, so its elections are not worth recording.
 void LogDriver::record_events() {
   for (const consensus::ProtocolEvent& event : out_->protocol_events) {
     if (replica_.convergent()) continue;

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kCaughtUpWithin = 128;  // entries
+constexpr uint64_t kCaughtUpWithin = 128;  // A learner counts as caught up when it lags by at most this many entries.
 }  // namespace
 
 consensus::Configuration voters_only(const sharding::Members& members) {
@@ -35,7 +35,8 @@ std::optional<consensus::Input> next_move_step(const consensus::Status& status, 
     for (const consensus::Member& member : goal.voters) {
       if (present.is_voter(member.node) && caught_up(member)) return consensus::Transfer{member.node};
     }
-    // Its successor must vote first. A leader that removes itself leaves its last writes in doubt.
+    // Promote the learners first, so that one can take over. A leader that removed itself would not learn the outcome
+    // of its last writes.
     std::vector<consensus::Member> both;
     std::ranges::merge(present.voters, learners, std::back_inserter(both));
     return consensus::ChangeConfig{both, {}};

@@ -16,21 +16,22 @@ namespace {
 constexpr size_t kConnectionsKept =
     256;  // A larger table of waiting connections gives its memory back when it is empty.
 
-// The reply of a blocking command goes to its node, so only the ticket names the connection.
+// Returns the id of the client connection behind a write. Transaction steps and blocking commands are sent by a node,
+// so they carry that id in their arguments.
 uint64_t writer_of(const CommandCall& call) {
   if (is_transaction_step(*call.spec)) return writer_of_step(call.argv);
   const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
-// Every later read of what such a write has read sees its row in the overlay, and so waits for its commit.
+// True for a string command on one key. Any later read of that key sees the pending row, and so waits for its commit.
 bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
 
 [[gnu::noinline]] void follow_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().await(trace, replica.range, replica.leaderships, replica.convergent());
 }
 
-// Notes what the reply of a command without effects depends on. A convergent replica has no leadership to tell of.
+// Adds to the trace what the reply of a read waits for. An eventually consistent replica has no leadership to confirm.
 [[gnu::noinline]] void trace_read(const ReplicaState& replica, const ReplyTarget& target, bool leased, bool waits) {
   if (waits) replica.trace_wait(target, "an earlier write to commit");
   if (replica.convergent()) return;
@@ -40,7 +41,8 @@ bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 
 
 }  // namespace
 namespace {
-// A convergent range removes only rows that are dead already.
+// Adds client cache invalidations for the keys that the operations change. An eventually consistent range removes only
+// rows that are already deleted for clients, so its removals need none.
 void add_changed_keys(std::string_view operations, bool convergent, uint64_t writer, Notices& notices) {
   storage::BatchReader reader(operations);
   std::string_view last;
@@ -92,13 +94,14 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (call.target.wants_receipt)
     seen_batch =
         std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
-  // The value was taken above; now the clock is asked. In this order the check is the linearization point.
+  // The lease is checked after the value was read. In the other order, a pause between the two could allow a stale
+  // read.
   replica_.served_at = replica_.loop.now();
   const bool leased = replica_.may_read_by_lease(replica_.served_at);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
   if (!notices.empty()) send_counts(call, notices);
-  if (!notices.empty()) {  // they leave exactly if the reply does
+  if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     const HeldNotices& held = add_notices({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
     round = held.round > gate_.done_round() ? held.round : 0;
@@ -121,7 +124,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (round == 0) {
     gate_.add_read(call, text, order, seen_batch, evaluator_.pending().batch_number());
-  } else {  // It may outlast the batch.
+  } else {  // The leadership check may finish later than the batch commits.
     ReplyGate::Reply parked(call, text, order, round);
     parked.batch = evaluator_.pending().batch_number();
     if (text.size() > WorkMemory::kUncountedBytes / 2) {
@@ -134,12 +137,12 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   return ReplyDelivery::kDeferred;
 }
 
-// A write that has changed nothing gets a receipt too, so that it is not repeated behind a later one. If it has sent
-// messages, they wait for the entry with that receipt; the result is its batch, or else 0.
+// Records a receipt for a write that has changed nothing, so that a retry cannot run it after a later write. If it has
+// published messages, they wait for the entry with that receipt. Returns the batch of that entry then, and otherwise 0.
 uint64_t ProposalBatcher::note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
   const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
   if (std::ranges::none_of(notices, is_message)) {
-    // The origin of a read asks for a receipt only where it expects a short reply, and then counts on it.
+    // The forwarding node asks for a receipt of a read only if it expects a short reply, and then relies on getting it.
     const size_t reply_max = (call.spec->flags & kWrite) != 0 ? WriteReceipts::kIdleReplyMax : WriteReceipts::kReplyMax;
     replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open(), reply_max);
     return 0;
@@ -163,7 +166,7 @@ ReplyDelivery ProposalBatcher::repeat_write(const CommandCall& call, RespWriter&
   return ReplyDelivery::kDeferred;
 }
 
-// The reply tells of a write, so it waits for the same durability as the first one.
+// The repeated reply acknowledges a write, so it waits for the same durability as the original one.
 void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
   ReplyGate::Reply reply(call, receipt.reply, next_order(), 0);
   reply.writes = true;
@@ -172,7 +175,7 @@ void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
 }
 
 void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
-  if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Its keys are no client's.
+  if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
   if (!notices.empty()) feed_.capture(notices);
   if (!notices.empty()) send_counts(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
@@ -180,7 +183,8 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
   if (!notices.empty()) add_notices({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
 }
 
-// The counts of a script tell of no data. In the outbox they would make replies and messages wait for writes.
+// Sends a script's command statistics at once if there are no other notices. They reveal no data, and in the outbox
+// they would make later replies and messages wait for a commit.
 void ProposalBatcher::send_counts(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
@@ -206,7 +210,7 @@ bool ProposalBatcher::awaits_commits(size_t bytes) const {
   return replica_.core().may_propose() ? !replica_.core().has_room(bytes) : !pending_.empty();
 }
 
-// A batch that has to wait goes with what is evaluated next. Meanwhile writes wait.
+// If the log cannot take the batch now, it stays open and is proposed later. New writes wait meanwhile.
 void ProposalBatcher::propose_open(Task when_applied) {
   if (when_applied) after(evaluator_.pending().batch_number(), std::move(when_applied));
   if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
@@ -237,7 +241,8 @@ void ProposalBatcher::propose(const CommandCall& call, std::string payload, Repl
 bool ProposalBatcher::append(std::string payload) {
   if (feed_.open_bytes() != 0) feed_.seal(payload);
   const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
-  // A node that asks for a receipt knows that the cluster has the level, even if this one does not yet.
+  // A request for a receipt proves that the cluster level supports receipts, even if this node has not learned that
+  // yet.
   const bool answerable =
       (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||
       replica_.write_receipts.open_bytes() > 0;

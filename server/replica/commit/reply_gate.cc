@@ -12,14 +12,15 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kExpectedRepliesMax = 1024;  // memory that is asked for ahead; one takes about 200 bytes
+// Memory is reserved for at most this many replies, of about 200 bytes each.
+constexpr size_t kExpectedRepliesMax = 1024;
 constexpr std::string_view kIndeterminate =
     "-INDETERMINATE the request may have been applied: leadership of its range changed before it was confirmed\r\n";
 constexpr std::string_view kOvertaken =
     "-CLUSTERDOWN leadership of the range changed, and later commands of the connection may have been applied; the "
     "command was not applied\r\n";
 
-// Somebody on this node waits for the reply.
+// Whether a connection or a callback on this node waits for the reply.
 bool is_own(const ReplyTarget& target) {
   return target.kind == ReplyTarget::Kind::kSession || (target.kind == ReplyTarget::Kind::kCallback && target.id != 0);
 }
@@ -42,12 +43,13 @@ void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64
   note_level(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
   Reply& reply = open_.emplace_back(call, order);
-  __builtin_prefetch(&reply + 1, 1);  // The next command of this range comes after those of others.
+  // Commands of other ranges run before the next slot is needed, which leaves time to prefetch it.
+  __builtin_prefetch(&reply + 1, 1);
   __builtin_prefetch(reinterpret_cast<const char*>(&reply + 1) + sizeof(Reply) - 1, 1);
   put_raw(reply.text, text);
   reply.number = commands_.add(call);
   if ((call.spec->flags & kReadOnly) == 0) return;
-  // It has deleted what had expired, and stays a read for its client.
+  // The command is a read that has only deleted expired data, so it can safely be run again.
   reply.writes = false;
   reply.retry = std::make_unique<OwnedCommand>(call);
 }
@@ -121,7 +123,8 @@ void ReplyGate::applied(uint64_t batch) {
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
   if (CAIRN_PLANTED("long-write-skips-gate")) return leave(done.replies.front());
-  done.since = replica_.loop.now();  // a large entry is slow on all disks
+  // Restart the timeout, because a large entry takes long on the remaining replicas too.
+  done.since = replica_.loop.now();
   pass(std::move(done));
 }
 
@@ -139,7 +142,7 @@ void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
   batch.replies.erase(leaving.begin(), leaving.end());
 }
 
-// The batch is committed. Its replies that need more stay behind.
+// Releases the replies of a committed batch, except those whose durability needs more replicas.
 void ReplyGate::pass(Batch batch, Instant now) {
   if (watchful_) {
     reach_ = rule_.reach(replica_.core(), in_memory_);
@@ -226,8 +229,9 @@ void ReplyGate::own_commands(std::vector<Reply>& replies, RetryableCommands& com
   }
 }
 
-// What was proposed may still commit under the next leader, so it is in doubt. Everything else runs elsewhere, unless
-// it would see, or undo, such a write that its connection has sent behind it.
+// Classifies the waiting commands when the leadership ends. Proposed writes may still commit under the next leader, so
+// their outcome is unknown. Other commands are rerouted, unless they would then see or undo such a write that came
+// later on their connection.
 void ReplyGate::sort_out_uncommitted(Leftovers& left) {
   std::map<Connection, uint64_t> last_write;
   const auto note_write = [&](Connection connection, uint64_t order) {
@@ -269,7 +273,7 @@ void ReplyGate::sort_out_uncommitted(Leftovers& left) {
   }
 }
 
-// Another node takes INDETERMINATE for the sign to ask.
+// Handles a write with an unknown outcome. A forwarding node gets INDETERMINATE, which makes it ask the next leader.
 void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
   if (batch.term.value != 0 && write.number != 0 && is_own(write.target)) {
     OwnedCommand command = batch.commands.take(write.number, write.target);
@@ -280,13 +284,15 @@ void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
   left.unknown.push_back(write.target);
 }
 
-// Its reply is right if the next entry behind its evaluation commits. If that does not, no later one does.
+// Handles a read that a later write of its connection has overtaken. Its reply is valid if the first entry after its
+// evaluation commits. Otherwise no later entry commits either, and the read can run again.
 void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
   CAIRN_ASSERT(read.retry && !proposed_.empty());
   if (read.target.wants_receipt) return left.unknown.push_back(read.target);
   const CommandSpec& spec = *read.retry->spec();
   if (proposed_.front().term.value == 0 || is_attempt(spec)) return left.overtaken.push_back(read.target);
-  // Another node holds a write back while a read of its keys has no answer. A message has not left yet.
+  // Two cases are safe to run again: a forwarded read, because its node holds back writes to the same keys until it is
+  // answered, and a PUBLISH, whose message has not been sent yet.
   const bool only_sends = (spec.flags & (kSendsMessages | kRunsScripts)) == kSendsMessages;
   if (!is_own(read.target) && (spec.flags & kWrite) != 0) return left.overtaken.push_back(read.target);
   if (!is_own(read.target) || only_sends || read.batch > proposed_.back().number)
@@ -306,7 +312,7 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   rounds_.clear();
   passed_batch_ = 0;
   answered_index_ = {};
-  // No command runs before these are applied, whoever leads.
+  // Committed batches can be answered now, because any leader applies them before it runs a command.
   for (Batch& batch : std::exchange(unapplied_, {})) {
     take_out(batch, left.done, [&](const Reply& reply) { return !is_short(reply, batch.index); });
     if (!batch.replies.empty()) short_.push_back({0, batch.index, replica_.loop.now(), std::move(batch.replies)});
@@ -318,7 +324,8 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   return left;
 }
 
-// A reply may bring the next command of its connection, which must find the earlier ones in line.
+// Reroutes commands before it sends replies. A reply may trigger the next command of its connection, which must queue
+// behind the earlier ones.
 void ReplyGate::answer(Leftovers& left) {
   std::ranges::stable_sort(left.again, {}, &Unfinished::order);
   std::vector<std::string_view> argv;

@@ -8,8 +8,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kOperationOverhead = 4;  // its kind and two lengths, in an entry
-constexpr size_t kWriteOverhead = 144;    // in memory
+constexpr size_t kOperationOverhead = 4;  // The bytes for an operation's kind and two lengths in a log entry.
+constexpr size_t kWriteOverhead = 144;    // The memory that a write takes besides its key and value.
 
 size_t entry_bytes(std::string_view key, std::string_view value) {
   return key.size() + value.size() + kOperationOverhead;
@@ -76,7 +76,7 @@ BackgroundWrites::Write& BackgroundWrites::append(const storage::Op& op) {
   return write;
 }
 
-// Somebody may still look at its bytes.
+// Accounts for a superseded write. Its bytes are not freed yet, because the command may still hold a view of them.
 void BackgroundWrites::retire(Write& write) {
   overwritten_bytes_ += write.key.size() + write.value.size();
   sorted_bytes_ -= write.key.size() + write.value.size();
@@ -124,7 +124,7 @@ void BackgroundWrites::remove_prefix(std::string_view prefix) {
     make_void(write_of(*at));
   for (auto at = copies_.lower_bound(prefix); at != copies_.end() && at->first.starts_with(prefix); ++at)
     at->second.is_void = true;
-  // The first deletion is enough, for the rows that were written since are void.
+  // A prefix needs to be deleted only once, because the rows written under it since then are left out of the effects.
   if (removed_prefixes_.contains(prefix)) return;
   const storage::Op op{storage::OpKind::kPrefixDelete, prefix, {}};
   add(op);

@@ -17,9 +17,10 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kPiecesWorthSplitting = 4;
-constexpr size_t kShareWorthMoving = 16;  // a collection has at least this part of a full entry
+// Only a collection that fills at least 1/16 of a log entry is written as bulk rows.
+constexpr size_t kShareWorthMoving = 16;
 constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
-constexpr size_t kFeedRowsMax = 8192;  // The events of one entry take no more rows of a queue.
+constexpr size_t kFeedRowsMax = 8192;  // The most feed queue rows that the events of one entry can take.
 constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
 }  // namespace
@@ -144,7 +145,8 @@ void DetachedCommand::evaluate() {
 
 bool DetachedCommand::stopped() const { return cancelled_ || memory_.lacks() || pinned_->error(); }
 
-// The rows are copied when their buffer grows, when they become a batch, and when that is cut into pieces.
+// Reserves memory for three copies of the effects: rows are copied when their buffer grows, when they become a batch,
+// and when that is split into pieces.
 bool DetachedCommand::count_effects(uint64_t more_bytes) {
   constexpr uint64_t kCopies = 3;
   if (work_memory == nullptr || memory_.set_effects(kCopies * (own_->held_bytes() + more_bytes))) return true;
@@ -176,7 +178,7 @@ RowResult DetachedCommand::get(std::string_view row_key) {
   return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
 }
 
-// The rows of a copy are read where they still lie.
+// The rows of a collection that this command has copied are not written yet, so they are read from the source.
 void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisit& visit) {
   const std::string_view version = version_prefix_of(page.prefix), source = own_->source_of(version);
   if (source.empty()) return pinned_->scan(page, visit);
@@ -184,7 +186,7 @@ void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisi
   for (std::string* key : {&there.prefix, &there.start_after, &there.bound}) {
     if (key->starts_with(version)) {
       key->replace(0, version.size(), source);
-    } else if (!key->empty()) {  // It lies below or above all rows of the version.
+    } else if (!key->empty()) {  // The bound sorts before or after all rows of the version.
       *key = *key < version ? std::string(source) : names_under(source).to;
     }
   }

@@ -14,16 +14,18 @@
 
 namespace cairn::server {
 namespace {
-// The scripts of a command have the first time by the clock, which is cheap to read, and then the second of the
-// processor. So a script that has only lost its processor stays on the loop.
+// Scripts may run on the event loop for the first duration of elapsed time, which is cheap to read, and then for the
+// second duration of CPU time. So a script does not move to the background just because its thread was preempted.
 constexpr Duration kScriptClockTime = 500 * kMicrosecond, kScriptProcessorTime = 1500 * kMicrosecond;
-// What a command asks for may depend on the time. After so many fetches its time stands still, so that each further
-// evaluation gets beyond the one before.
+// The rows that a command needs may depend on the time. After this many disk reads its time is frozen, so that each
+// further evaluation makes progress.
 constexpr uint32_t kRoundsInMovingTime = 3;
-constexpr uint32_t kRoundsOnLoop = 64;  // then it reads from the disk by itself, in the background, if it can
+// After this many disk reads, a command moves to a background thread if it can, and reads synchronously there.
+constexpr uint32_t kRoundsOnLoop = 64;
 
 WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
-  if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);  // always enough to find nothing in one key
+  // The budget of a blocking command always suffices to find that one key is empty.
+  if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);
   const bool may_be_long = is_exec(spec) || (spec.flags & (kRunsScripts | kWorksLong)) != 0;
   return !is_internal(spec.name) || may_be_long ? WorkBudget(units) : WorkBudget();
 }
@@ -48,12 +50,13 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   static_cast<RowLimits&>(*this) = options_;
   if (state == nullptr) return;
   seed_ = state->seed;
-  if (!state->chunked.empty()) cache.full = false;  // It was admitted, and its own chunks may have filled the keyspace.
+  // A command that has written chunks was admitted already, and its own chunks may be what has filled the keyspace.
+  if (!state->chunked.empty()) cache.full = false;
   for (LongString& text : state->chunked) text.used = false;
   for (NewOwner& owner : state->owners) owner.used = false;
 }
 
-// Steps do not bound the time: one instruction of Lua may read a long string.
+// Checks the clock, because counting Lua instructions does not bound the time: one of them may read a long string.
 bool Evaluator::script_may_go_on() {
   const Instant now = loop_.now();
   if (!scripts_began_) {
@@ -91,7 +94,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
     status = keep_indexes(*call.spec, reply, reply_start, mark.bytes);
   committed_.end();
   reply.count_in(nullptr);
-  // The effects are in the batch and in the overlay.
+  // Effects count twice, because both the batch and the overlay hold them.
   const size_t reply_bytes = reply.size() - reply_start,
                effect_bytes = 2 * (pending_.batch.bytes().size() - mark.bytes);
   if (2 * reply_bytes + effect_bytes > WorkMemory::kUncountedBytes && work_memory != nullptr &&
@@ -118,7 +121,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // A script may write another string each time that it runs. In the background it writes its chunks itself.
   if (!wanted_chunks_.empty() && (call.spec->flags & kRunsScripts) != 0) work.expect(WorkBudget::kBackground);
   const bool chunks = !wanted_chunks_.empty();
-  // So does any command that wants other chunks than the last time: it might never be content.
+  // Any command that asks for other chunks than in its last run also moves to the background, or it might never finish.
   if (chunks && state != nullptr && !committed_.misses() && !std::ranges::all_of(state->chunked, &LongString::used))
     work.expect(WorkBudget::kBackground);
   if (status == EvalStatus::kDone && !chunks && (may_write || !result.wrote)) {
@@ -133,12 +136,13 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   }
   pending_.batch.rollback(mark);
   if (pending_.batch.empty())
-    pending_.batch.mutable_bytes().shrink_to_fit();  // No entry may come that would take its memory.
+    pending_.batch.mutable_bytes().shrink_to_fit();  // Free the buffer now, since an idle range would keep it forever.
   pending_.overlay.rollback();
-  // What it has seen of its own writes is gone. Nobody would propose a batch that they have left empty.
+  // The command's own writes were rolled back, so its reply must not wait for their batch. An empty batch is never
+  // proposed.
   if (!CAIRN_PLANTED("refused-waits-for-own-write")) result.seen_batch = std::min(seen_batch_, pending_.newest_batch());
   if (state != nullptr) {
-    for (LongString& text : state->chunked) text.used = false;  // no row names it any more
+    for (LongString& text : state->chunked) text.used = false;  // After the rollback, no row refers to the chunks.
   }
   result.lookups = {};
   notices.clear();
@@ -231,7 +235,8 @@ void Evaluator::note_detached(std::string_view operations, const DatabaseUse& us
   vector_cache_.clear();
   epochs_.changed(use.changed, evaluation_);
   if (CAIRN_PLANTED("flush-takes-other-database")) return;
-  // Its keys are held until they are applied. Every command reads this row, so it goes into the overlay.
+  // A background command holds its keys until its effects are applied, so they need not enter the overlay. The row that
+  // maps database numbers must, because every command reads it.
   std::string_view row;
   storage::BatchReader reader(operations);
   for (storage::Op op; reader.next(op);) {
@@ -240,7 +245,7 @@ void Evaluator::note_detached(std::string_view operations, const DatabaseUse& us
   pending_.overlay.write({pending_.batch_number(), SIZE_MAX}, kDatabasesRow, row, false);
 }
 
-// Tells watches and packed vectors what this evaluation has written. It becomes part of the open batch.
+// Reports the writes of this evaluation to the WATCH table and to the cache of vectors.
 void Evaluator::note_changes(std::string_view operations) {
   storage::BatchReader written(operations);
   storage::Op op;

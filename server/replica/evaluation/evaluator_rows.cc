@@ -1,4 +1,4 @@
-// What an evaluation on the leader sees and does: pending effects over committed rows.
+// Row access for commands on the leader. Reads see the pending writes on top of the committed rows.
 #include <algorithm>
 
 #include "base/plant.h"
@@ -48,7 +48,7 @@ RowState Evaluator::page(const storage::RowPage& page, const RowVisit& visit, Pa
   });
 }
 
-// A term has one leader, one process, so what other processes wrote in it cannot be missing here.
+// A term has only one leader, so the local WATCH table sees every write of the term in the returned Moment.
 RowView::Moment Evaluator::watch(std::string_view key_prefix) {
   watched_.watch(key_prefix, evaluation_);
   return {bounds_.id.value, setting_.term.value, setting_.leadership, evaluation_};
@@ -59,7 +59,8 @@ bool Evaluator::changed_since(std::string_view key_prefix, const Moment& moment)
   const bool here = moment.range == bounds_.id.value && moment.term == setting_.term.value &&
                     moment.leadership == setting_.leadership;
   if (here && !watched_.changed_since(key_prefix, moment.number)) return false;
-  seen_batch_ = std::max(seen_batch_, pending_.newest_batch());  // the change may be pending
+  // The conflicting write may be uncommitted, so the reply waits for it.
+  seen_batch_ = std::max(seen_batch_, pending_.newest_batch());
   return true;
 }
 

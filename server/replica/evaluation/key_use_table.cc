@@ -12,7 +12,8 @@ constexpr unsigned kUntaggedBits = 10;
 constexpr size_t kUseBucketsMin = size_t{1} << kUntaggedBits;
 constexpr uint32_t kTagTaken = 1U << 23U;
 constexpr size_t kUseBucketsAtFirst = size_t{1} << 14U;
-constexpr uint64_t kKeysInUseBucket = 2;  // The other six entries are left for keys that were evicted.
+// The table is sized for two live keys per bucket. The other six entries absorb keys that were evicted.
+constexpr uint64_t kKeysInUseBucket = 2;
 constexpr uint64_t kStampMs = 10;
 // These are the defaults of lfu-log-factor and lfu-decay-time in Redis.
 constexpr uint64_t kLfuLogFactor = 10, kLfuDecayMs = 60'000;

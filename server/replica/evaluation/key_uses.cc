@@ -61,7 +61,7 @@ void KeyUses::note_key(std::string_view key, Manner manner) const {
   if (!manner.no_touch || (manner.wrote && !table_->find(hash))) table_->touch(hash);
 }
 
-// As in Redis, each of the two options counts only under its own policy.
+// Applies IDLETIME or FREQ of RESTORE. As in Redis, the first counts only under LRU and the second only under LFU.
 void KeyUses::restore_use(Argv argv) const {
   constexpr size_t kFirstOption = 4;
   KeyUse use{0, KeyUseTable::kFirstFrequency};

@@ -12,8 +12,8 @@ namespace cairn::server {
 namespace {
 constexpr size_t kFirstBuckets = 16;
 constexpr size_t kIdleBucketsMax = 2048, kExpectedBucketsMax = 16384;
-constexpr size_t kBucketsOfRow = 32;  // are emptied as quickly as the one of a row is found
-// More rows are sorted as they come, so that the first scan does not stop the loop.
+constexpr size_t kBucketsOfRow = 32;  // Clearing this many hash buckets costs about as much as looking up one row.
+// Above this number, rows are sorted on insertion, so that the first scan does not stall the event loop.
 constexpr size_t kUnsortedRowsMax = 8192;
 }  // namespace
 
@@ -76,7 +76,8 @@ void Overlay::grow() {
   }
 }
 
-// The later write stays where it is: a deleted prefix may lie between the two.
+// Removes writes from the payload that a later one overwrites. The later write keeps its position, because a prefix
+// deletion may lie between the two.
 void Overlay::strike_overwritten(uint64_t batch, std::string& payload) const {
   if (writes_.size() == rows_) return;
   size_t read = 0, kept = 0;

@@ -13,7 +13,8 @@ std::string PendingEffects::take_batch() {
   std::string payload = batch.take();
   overlay.strike_overwritten(batch_number_, payload);
   if (payload.capacity() <= 2 * payload.size() + kEntryEndBytes) return payload;
-  std::string tight;  // The log keeps it in memory, and counts only its size.
+  // Drop the spare capacity, because the log keeps the payload in memory and accounts only for its size.
+  std::string tight;
   tight.reserve(payload.size() + kEntryEndBytes);
   tight += payload;
   return tight;

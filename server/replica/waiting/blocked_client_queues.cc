@@ -13,7 +13,8 @@
 
 namespace cairn::server {
 namespace {
-// Keys of one name share their lines, whichever database they are in.
+// Returns the name of the queue (line) in which a client waits for a key. It includes the database, because keys of the
+// same name share one table of lines.
 std::string line_of(const Wait& wait, KeyPlace place) {
   if (!wait.takes()) return {};
   std::string line = std::string(1, static_cast<char>(place.database)).append(to_string(wait.type));
@@ -50,7 +51,8 @@ bool BlockedClientQueues::has_rival(KeyPlace place, const Wait& wait) const {
   });
 }
 
-// Only the first client of a line is woken for those that take, and each reader by itself.
+// Whether all keys of the waiter are known to be empty. Of the clients that pop, only the first in a line is woken.
+// Clients that only read are woken individually.
 bool BlockedClientQueues::has_found_nothing(const Waiter& waiter) const {
   if (!waiter.unchecked || CAIRN_PLANTED("timeout-without-a-look")) return true;
   return std::ranges::none_of(waiter.keys, [&](const auto& key) {
@@ -66,7 +68,8 @@ void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, K
   Waiter& waiter =
       waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
   waiter.unchecked = keys == Keys::kUnchecked;
-  for (size_t index = attempt.wait.keys.size(); index-- > 0;) {  // the first key is woken last, to the front
+  // In reverse order, because each woken key goes to the front and the first key must be checked first.
+  for (size_t index = attempt.wait.keys.size(); index-- > 0;) {
     const std::string name(attempt.wait.keys[index]);
     const Waiter::Key& key = waiter.keys[name] = {meta_key_of(call.place.keyspace, name), index};
     Lines& lines = lines_[key.meta_key];
@@ -135,14 +138,15 @@ std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
 
 void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
   std::string reply = verdict_text(Verdict::kAgain);
-  if (waiter.ticket.waited || has_found_nothing(waiter)) {  // Its node takes a place in the queue as the proof of that.
+  // The client's node takes a returned queue position as proof that the keys were empty.
+  if (waiter.ticket.waited || has_found_nothing(waiter)) {
     put_varint(reply, applied.value);
     put_varint(reply, waiter.ticket.arrival_us);
   }
   dismissed_.emplace_back(remove(waiter).target(), std::move(reply));
 }
 
-// In the order of arrival, which is then the order in which they come back.
+// Dismisses the waiters in their order of arrival, so that their retries arrive in the same order.
 void BlockedClientQueues::dismiss_all(LogIndex applied, std::optional<NodeId> of_node) {
   Line leaving;
   for (const auto& [client, waiter] : waiters_) {

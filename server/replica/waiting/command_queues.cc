@@ -130,7 +130,7 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
   const bool any_gone = std::ranges::any_of(clients, [](const auto& client) { return client.second; });
   if (for_admission_.empty() && !any_gone) return {};
   std::vector<uint64_t> ids;
-  std::set<std::string_view> held_keys;  // of held commands, and of those behind them
+  std::set<std::string_view> held_keys;  // The keys of throttled commands, and of the commands behind them.
   for (const auto& [id, waiting] : commands_) {
     const std::vector<std::string>& keys = keys_.keys(id);
     const bool held = waiting.waits_for == WaitsFor::kAdmission ||

@@ -46,7 +46,7 @@ void KeyChangeWaiters::expire(Instant now) {
   std::erase_if(reservations_, [now](const auto& one) { return now >= one.second.until; });
 }
 
-// The attempts of one node line up there, behind the first. So its reservations end together.
+// Ends all reservations of the key for clients of `node`, because that node queues their attempts behind the first.
 bool KeyChangeWaiters::redeem(std::string_view key, NodeId node) {
   const size_t before = reservations_.size();
   for (auto [at, end] = reservations_.equal_range(key); at != end;)

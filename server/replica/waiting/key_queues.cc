@@ -72,7 +72,8 @@ void KeyQueues::add(uint64_t id, const CommandCall& call) {
     earlier.successors.push_back(id);
     ++place.before;
   };
-  // Nobody knows which keys a script or a rule is going to use, and a message has none.
+  // The keys of a script or a compaction rule are not known in advance, and PUBLISH has none. So later commands of the
+  // same connection wait for such a command, whatever their keys.
   const Connection connection = connection_of(call);
   if (const auto last = ordering_.find(connection); last != ordering_.end()) follow(places_.at(last->second));
   if (connection.second != 0 &&
@@ -131,7 +132,7 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
     CAIRN_ASSERT(at != queues_.end());
     std::list<uint64_t>& queue = at->second;
     const bool front = queue.front() == id;
-    // Commands that are given up go from the last one on.
+    // Search from the back, because cancelled commands are removed in reverse order.
     queue.erase(front ? queue.begin() : std::prev(std::find(queue.rbegin(), queue.rend(), id).base()));
     if (queue.empty()) {
       queues_.erase(at);

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::string_view kPlainOk = "+OK\r\n";  // takes no bytes
+constexpr std::string_view kPlainOk = "+OK\r\n";  // The most common reply is not stored in a receipt.
 constexpr std::string_view kReplyNotKept =
     "-INDETERMINATE the command was applied, but its reply of more than 1048576 bytes was lost with its leader\r\n";
 constexpr size_t kIdleBytesMax = 64U << 10U;
@@ -47,7 +47,7 @@ bool for_each_group(Decoder& in, Visit visit) {
 bool WriteReceipts::admit(NodeId origin, uint64_t request, uint64_t floor) {
   Origin& known = origins_[origin];
   known.floor = std::max(known.floor, floor);
-  // A request below the floor was held up on its way. Its origin has given it up, and may have sent later writes.
+  // A request below the floor was delayed in the network. Its sender has abandoned it, and may have sent later writes.
   return request > known.fence && request >= known.floor;
 }
 
@@ -116,10 +116,11 @@ bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
 }
 
 WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& write) {
-  if (write.term.value == 0) return {WriteStatus::kNotApplied};  // no leader has that term
+  // No leader has term 0, so none can have accepted the write.
+  if (write.term.value == 0) return {WriteStatus::kNotApplied};
   const bool complete = write.after >= missed_to_;
   if (write.request == 0) {
-    // An entry counts only behind all that its leader had proposed before it.
+    // If a later entry of the same term is committed, so is everything that its leader proposed before.
     const auto last = last_of_term_.find(write.term);
     if (last != last_of_term_.end() && last->second > write.after) return {WriteStatus::kApplied};
     return {complete ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};

@@ -40,7 +40,7 @@ bool WrittenKeys::was_written(std::string_view key_prefix, Run run) const {
   return found != written_.end() && found->second >= run;
 }
 
-// Runs that overlap keep the table from ever being dropped, so the writes before the oldest of them go first.
+// While runs overlap, the table is never cleared. So first drop the writes that precede the oldest active run.
 void WrittenKeys::make_room() {
   boost::unordered::erase_if(written_, [oldest = *runs_.begin()](const auto& key) { return key.second < oldest; });
   if (2 * written_.size() <= keys_max_) return;
