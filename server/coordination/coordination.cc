@@ -43,12 +43,12 @@ void Coordination::liveness_changed(NodeId peer, bool met) {
   if (met) pub_sub_.met(peer);
 }
 
-// Only cuts send requests of their own that wait for one peer. The calls of the other parts pass through Routing.
+// Only consistent snapshots send requests directly to a peer. The other parts use Routing, which handles the loss.
 void Coordination::peer_lost(const PeerLoss& loss) {
   if (loss.concerns_commands()) cuts_.calls().peer_lost(loss.peer);
 }
 
-// The tablets learn of imports from the system rows, and the size limits build on what the tablets have learned.
+// The order matters: the tablets learn of imports from the system rows, and the size limits depend on that.
 void Coordination::directory_changed() {
   follow_slot_map();
   const auto imports = hub_.keyspaces.imports;
@@ -56,7 +56,7 @@ void Coordination::directory_changed() {
   store_.follow_keyspaces();
   size_limits_.follow_directory();
   if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_leaders();
-  // After a start the node must know at once that compactions keep what has expired.
+  // Persist the change, so that after a restart the node knows at once whether compactions must keep expired rows.
   if (imports != hub_.keyspaces.imports) store_.flush_system_range();
 }
 

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kPauseAfterFutileRewrite = kSecond;  // Each try goes through all unapplied entries.
-// Other copies may have found damage at the same moment, and nodes report their health once a second.
+// Other replicas may have found corruption at the same moment, and nodes report their health only once a second.
 constexpr Duration kAwaitHealthReports = 2 * kSecond;
 }  // namespace
 
@@ -44,8 +44,8 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
   }
 }
 
-// The next start finds rows that end before the log begins, and so it still knows that the copy is damaged. The
-// wait begins with the damage. If it began when the log is too large, the writes of those seconds could fill the disk.
+// After a restart, the gap between the tablet and the shortened log still shows that the replica is corrupt. The
+// waiting time counts from the corruption. If it counted from when the log is too large, the disk could fill meanwhile.
 void LogTruncation::shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
                                     const NodeState& node, Instant now) {
   const auto may_shorten = [&](RangeId range) {

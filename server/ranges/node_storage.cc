@@ -33,7 +33,8 @@ void NodeStorage::when_log_durable(Task task) {
   log_->flush();
 }
 
-// A node with a full disk says so itself, and still serves reads.
+// A log that waits for free space does not count as stalled. The node reports a full disk separately, and still serves
+// reads.
 bool NodeStorage::log_moves() const {
   return log_->durable() >= log_->end() || loop_.now() < durable_moved_ + 2 * kSecond ||
          (!log_->writing() && !log_->has_room());

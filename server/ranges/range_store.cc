@@ -15,7 +15,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kExpiredGraceMs = 60'000;  // leaders delete what has expired within seconds
+// Compactions drop expired rows only after this time. Leaders normally delete them within seconds.
+constexpr uint64_t kExpiredGraceMs = 60'000;
 }  // namespace
 
 Result<void> RangeStore::open(storage::DurableWriter& writer) {
@@ -62,7 +63,7 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
     if (loop_.stopped()) return;
     if (Replica* replica = ranges_.find(range)) {
       replica->log_compactor().compact();
-      replica_host_.touch(*replica);  // an order may wait for it
+      replica_host_.touch(*replica);  // A split or merge may be waiting for this flush.
     }
     host_.tablet_flushed();
   };
@@ -87,7 +88,7 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   options.classify = &classify_row;
   options.has_weight = &row_has_weight;
   options.families = row_families();
-  options.keeps_expired = true;  // until follow_times()
+  options.keeps_expired = true;  // This is the safe default until follow_times() has applied the keyspace's settings.
   CAIRN_TRY(auto opened,
             storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
   storage_.adopt(std::move(opened));
@@ -99,7 +100,7 @@ void RangeStore::tick(Instant now) {
   snapshots_.tick(now);
   convergent_.tick(now);
   storage::SharedLog& log = storage_.log();
-  // Once the room for deletions is used up, the log keeps nothing for followers that lag.
+  // Once the disk reserve for deletions is used up, the log keeps nothing for followers that lag.
   const uint64_t budget = node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0;
   const uint64_t room = node_host_.room_without(0);
   log_truncation_.tick(log.pinning_groups(budget));
@@ -107,7 +108,7 @@ void RangeStore::tick(Instant now) {
   const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
   log_truncation_.shorten_damaged(repairs_.damaged(), pinning, node_, now);
   if (log_truncation_.rewrite_stuck(pinning, now)) log.flush();
-  if (!log.has_room()) log.flush();  // The log looks for room again.
+  if (!log.has_room()) log.flush();  // Makes the log check for free space again.
 }
 
 void RangeStore::stop() {
@@ -123,9 +124,9 @@ void RangeStore::liveness_changed(NodeId peer, bool met) {
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
-// Replicas hear nothing here, because their cores repeat what is not acknowledged. A snapshot whose frames have not
-// left ends by its own timer. After the other two causes RangeRouter::peer_lost() tells the convergent ranges, at its
-// place among the commands that it gives back.
+// Replicas need no notification, because consensus resends what is not acknowledged. After kUnsent, a snapshot transfer
+// ends by its timeout. For the other causes, RangeRouter::peer_lost() notifies the eventually consistent ranges, in
+// order with the commands that it reroutes.
 void RangeStore::peer_lost(const PeerLoss& loss) {
   if (loss.cause != PeerLoss::Cause::kUnsent) {
     if (loss.bulk) snapshots_.peer_lost(loss.peer);
@@ -168,7 +169,8 @@ void RangeStore::directory_changed() {
   }
   if (node_.directory_loaded && keyspaces_ != node_.directory.keyspaces()) {
     const bool first = std::exchange(keyspaces_, node_.directory.keyspaces()).empty();
-    // A node that starts again has only the flushed rows until it hears a leader, and its site may be cut off.
+    // Persist the directory. A restarted node has only the flushed rows until it reaches a leader, and its site may be
+    // partitioned.
     if (!first) flush_system_range();
   }
   ranges_.reconcile();
@@ -186,7 +188,8 @@ void RangeStore::options_changed() {
 }
 
 void RangeStore::follow_keyspaces() {
-  for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);  // first: a new strategy picks at once
+  // Set the time windows first, because a new strategy picks a compaction at once.
+  for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);
   const storage::StrategyKind wanted = node_.compaction_strategy();
   storage::Tablet* system = storage_.store().find(kSystemRange);
   if (storage_.store().strategy() != wanted) storage_.store().set_strategy(wanted);
@@ -215,7 +218,7 @@ void RangeStore::follow_times(Replica& replica) {
   replica.tablet().set_windows(windows_of(replica.keyspace(), record));
 }
 
-// The store itself has the choices of `default`.
+// Applies the keyspace's storage settings. Without them, a tablet uses those of the keyspace `default`.
 void RangeStore::follow_keyspace(Replica& replica) {
   replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
   replica.tablet().set_compression(node_.compression(replica.keyspace()));

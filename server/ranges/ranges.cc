@@ -1,4 +1,4 @@
-// How replicas come and go as the system range says.
+// Creates and removes this node's replicas as the system range directs.
 #include "server/ranges/ranges.h"
 
 #include <fmt/format.h>
@@ -19,10 +19,12 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kCampaignPause = 2 * kMillisecond;  // the other replicas of a new range are born a moment later
+// A campaign is repeated after this time, because the other replicas of a new range may not exist yet.
+constexpr Duration kCampaignPause = 2 * kMillisecond;
 constexpr Duration kNewbornFor = 2 * kSecond;
-constexpr Duration kCreatingAtOnce = 10 * kMillisecond;  // each new tablet waits for the disk
-constexpr size_t kReplicasATurn = 64;                    // that come or go, with one edit of the manifest
+// The time limit for creating replicas in one go. Each new tablet waits for the disk.
+constexpr Duration kCreatingAtOnce = 10 * kMillisecond;
+constexpr size_t kReplicasATurn = 64;  // The most replicas that one manifest edit creates or drops.
 constexpr size_t kIdleATick = 32;
 constexpr size_t kIdleAQuietTick = 4;
 
@@ -32,7 +34,8 @@ std::string encoded(const sharding::RangeDescriptor& range) {
   return out;
 }
 
-// An answer counts for a member of the configuration. Other messages may come from its successor on that node.
+// Whether the message is a reply. Replies count only from the configured replica, whereas other messages may come from
+// a newer replica on the same node.
 bool is_answer(const consensus::Message& message) {
   return std::holds_alternative<consensus::AppendReply>(message) ||
          std::holds_alternative<consensus::VoteReply>(message) ||
@@ -77,7 +80,7 @@ bool Ranges::established(const Replica& replica) const {
 
 void Ranges::attend(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
 
-// An idle leader may have to hand its range back to the owner.
+// Even an idle leader needs ticks if it has to return the leadership to the range's preferred node.
 bool Ranges::needs_turns(const Replica& replica) const {
   if (!replica.idle()) return true;
   const RangeId range = replica.range();
@@ -135,7 +138,7 @@ Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame, const conse
   return heard == frame.from ? replica : nullptr;
 }
 
-// The replica may lag so far that it still follows one that has left.
+// Tells the replica which members were removed. It may lag so far that it still follows one of them.
 void Ranges::forget_removed(Replica& replica) {
   const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
   if (row == nullptr || row->serial == 0 || replica.convergent()) return;
@@ -156,7 +159,8 @@ void Ranges::forget_removed(Replica& replica) {
 std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::RangeDescriptor& range, ReplicaId id,
                                                             consensus::RecoveredState state) {
   consensus::RaftOptions raft = node_.options.raft;
-  // Promises of the last life may still hold; a directory that never had one owes nothing.
+  // After a restart, lease promises of the previous process may still be valid, so the replica waits before it votes. A
+  // new data directory has made none.
   const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
   raft.boot_silence = free_at - std::min(free_at, loop_.now());
   raft.first_candidate = range.id.value;
@@ -172,9 +176,10 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
   auto core = make_core(range, id, std::move(state));
   Replica::Options options = node_.options.replica;
-  // Ranges, nodes and the slot map change together: a FLUSHALL must not find half of the ranges.
+  // The system range applies each entry at once and whole. Otherwise a FLUSHALL could see only half of the ranges.
   if (range.id == kSystemRange) options.applied_at_once_max = options.applied_whole_max = ~uint64_t{0};
-  // Its log sends no appends, and a cut waits for a moment in which it has applied everything.
+  // An eventually consistent replica applies at once too. It has no appends to send first, and a consistent snapshot
+  // needs a moment when all is applied.
   if (consensus::is_convergent(range.keyspace_id)) options.applied_at_once_max = ~uint64_t{0};
   auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
@@ -185,8 +190,8 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   return added;
 }
 
-// The log has lost what this replica had acknowledged. It goes on behind what the tablet has, and its leader decides
-// when it counts again.
+// Starts a replica whose log has lost acknowledged entries. It resumes at the tablet's position, and its leader decides
+// when it counts for quorums again.
 void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state) {
   const storage::AppliedPosition& position = tablet.flushed();
   state.suspect = true;
@@ -207,7 +212,7 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
   if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
   const bool outlived_its_log = prepared_.erase(range.id) == 0 && storage_.store().find(range.id) != nullptr;
   CAIRN_TRY(storage::Tablet * tablet, storage_.store().create(range.id));
-  // A damaged log may have held this replica: an empty one in its place would vote again and know nothing.
+  // A corrupt log may have held this replica's votes and entries. It starts as suspect, so that it cannot vote twice.
   const bool convergent = consensus::is_convergent(range.keyspace_id);
   if ((repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
   return &add(range, id, std::move(state), *tablet);
@@ -215,7 +220,8 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
 
 bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
   const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
-  // An empty replica of a convergent range counts for nothing until it is filled, so one may come again.
+  // An eventually consistent replica may be recreated after its removal, because it counts for no quorum until it is
+  // filled.
   const bool free = grave == tombstones_.end() || consensus::is_convergent(range.keyspace_id);
   const ReplicaId last = free ? ReplicaId{} : grave->second;
   return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
@@ -241,7 +247,7 @@ void Ranges::add_born(const sharding::RangeDescriptor& range, Birth birth) {
   if (birth != Birth::kFollows) campaign(range.id, loop_.now() + node_.options.raft.election_timeout);
 }
 
-// Until all replicas know their leader: what is sent to one that is not born yet is lost.
+// Repeats until all replicas know their leader, because messages to a replica that does not exist yet are lost.
 void Ranges::campaign(RangeId range, Instant until) {
   Replica* replica = find(range);
   if (replica == nullptr || loop_.now() >= until) return;
@@ -257,11 +263,11 @@ void Ranges::campaign(RangeId range, Instant until) {
   loop_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
 }
 
-// Only by what the system range has applied, idempotently, and never where the log knows a record or tombstone of the
-// replica.
+// Creates the local replica for a descriptor that the system range has applied. Does nothing if the log already has a
+// record or a tombstone of that replica.
 Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
   if (!may_make(row) || splits_and_merges_.makes(row)) return {};
-  // Its parent will make it without a snapshot.
+  // If the parent range is here, its split will create this replica without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
     return other.range() != kSystemRange && !other.blank() && other.shape().generation < row.generation &&
@@ -276,7 +282,7 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
   CAIRN_TRY(const Replica* replica, begin(row, id));
   loop_.note(LogLevel::kInfo, row.id,
              fmt::format("{}replica created, {}", replica->blank() ? "blank " : "", sharding::bounds_text(row)));
-  // The advertised owner stands first: no election among equals at the start.
+  // The preferred leader campaigns first, which avoids split votes in a new range.
   if (row.is_first() && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
     loop_.run_after(20 * kMillisecond, [this, id = row.id] {
       Replica* owner = find(id);
@@ -306,7 +312,8 @@ Result<void> Ranges::begin_system() {
   system.keyspace = "system";
   if (node_.identity.node.value == 1)
     system.members = {{node_.identity.node, ReplicaId{1}}};  // The first node is its only member.
-  // Nodes are never reused, and a node has one life in the system range.
+  // The node id serves as the replica id, because node ids are never reused and a node joins the system range only
+  // once.
   const ReplicaId replica{node_.identity.node.value};
   CAIRN_TRY_VOID(begin(system, replica));
   return {};
@@ -314,7 +321,7 @@ Result<void> Ranges::begin_system() {
 
 // ---- replicas that go ----
 
-// Its range has merged.
+// Whether the replica's range has been merged into a new one.
 bool Ranges::is_replaced(const Replica& replica) const {
   const sharding::RangeDescriptor& shape = replica.shape();
   if (node_.directory.find_range(shape.id) != nullptr) return false;
@@ -326,7 +333,8 @@ bool Ranges::is_named(const Replica& replica, const sharding::RangeDescriptor& r
   return row.replica_on(node_.identity.node) == replica.shape().replica_on(node_.identity.node);
 }
 
-// A row names every replica that may be in the configuration, until the range has committed one without it.
+// Whether the replica can be removed. The directory lists a replica until the range has committed a configuration
+// without it.
 bool Ranges::is_needless(const Replica& replica) const {
   if (replica.range() == kSystemRange) return false;
   const auto& cluster = node_.directory.cluster();
@@ -340,7 +348,7 @@ bool Ranges::is_needless(const Replica& replica) const {
     }
     return row->has_removed(node_.identity.node, replica.id());
   }
-  // The rows of a merged range stay until their successor is filled here.
+  // The data of a merged range is kept until the local replica of the new range has its own.
   const auto waits = [&](const auto& entry) {
     const sharding::RangeDescriptor& row = entry.second;
     if (!row.overlaps(replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
@@ -371,7 +379,7 @@ void Ranges::destroy_all(std::span<const RangeId> ranges) {
   storage_.when_log_durable(loop_.unless_stopped([this] { drop_tablets(); }));
 }
 
-// One edit of the manifest drops many.
+// Drops tablets in batches, with one manifest edit for each batch.
 void Ranges::drop_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [range, position] : dropping_) {
@@ -451,7 +459,8 @@ void Ranges::follow_shapes() {
   }
   map_ = std::move(map);
   for (const RangeId id : changed) {
-    // It has been deposed and does not know yet. What waits in it must not be overtaken.
+    // A local leader of a replaced range may not know yet that it is deposed. New commands must not overtake those that
+    // wait in it.
     Replica* replica = find(id);
     if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) continue;
     const sharding::RangeDescriptor& shape = replica->shape();

@@ -15,8 +15,8 @@ namespace cairn::server {
 
 using storage::join_path;
 
-// The end came between the snapshot's mark in the log and the manifest's edit. If the snapshot is damaged or gone, the
-// log still is what it was, but the state it begins with is missing: the replica is damaged, and asks for another one.
+// Finishes a snapshot installation that a crash interrupted between its log record and the manifest edit. If the
+// snapshot is corrupt or gone, the replica is marked as corrupt and asks for another one.
 Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup& group) {
   const std::string dir = incoming_snapshot_dir(storage_.paths().snapshots, group.snapshot_id);
   const auto install = [&]() -> Result<void> {
@@ -32,7 +32,7 @@ Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup&
   storage::AppliedPosition position;
   position.index = group.start.index;
   position.term = group.start.ballot;
-  // A damaged copy that has dropped its applied entries still names a snapshot that was installed and removed long ago.
+  // This also happens to a corrupt replica that has shortened its log, which still names a snapshot removed long ago.
   return storage_.store().condemn(
       range, position,
       with_context(installed.error(), "its rows end before its log begins, and its last snapshot cannot replace them"));
@@ -50,7 +50,7 @@ void Ranges::recover_from_states(storage::LogRecovery& recovery) {
       storage_.log().create_group(id, own, bytes);
       group.replica = own;
       group.descriptor = bytes;
-      group.suspect = true;  // the log has lost all of it
+      group.suspect = true;  // The log has lost all records of this replica.
     }
     if (!group.descriptor.empty() && group.start.index < state->begins_at) {
       group.start = {state->begins_at, state->begins_term, voters_only(state->members).encode()};
@@ -75,7 +75,8 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
   }
   storage::Tablet* tablet = storage_.store().find(id);
   const bool untouched = group.hard_state.term.value == 0 && group.start.index.value == 0 && !group.suspect;
-  if (tablet == nullptr && !descriptor->is_first() && untouched && !recovery.set_aside) return {};  // it was never born
+  // The creation of this replica never finished.
+  if (tablet == nullptr && !descriptor->is_first() && untouched && !recovery.set_aside) return {};
   if (group.snapshot_id != 0 && (tablet == nullptr || tablet->flushed().index < group.start.index)) {
     CAIRN_TRY_VOID(install_again(id, group));
   }
@@ -115,7 +116,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
   }
   state.applied = tablet->flushed().index;
   state.time_ms = tablet->flushed().time_ms;
-  // Made while a damaged log was being mended, which may have known more of it.
+  // This replica was created during the repair of a corrupt log, which may have held earlier votes of it.
   const bool forgotten = recovery.set_aside && group.hard_state.term.value == 0;
   state.suspect = group.suspect || forgotten;
   if (state.applied > last) {
@@ -131,7 +132,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
 
 Result<void> Ranges::recover(storage::LogRecovery& recovery) {
   started_at_ = loop_.now();
-  // What the last life has left is listed before a replica exists that could add to it.
+  // List the snapshots left by the previous process before any replica can create new ones.
   const std::string& snap_dir = storage_.paths().snapshots;
   CAIRN_TRY(const auto leftovers, storage_.env().fs->list(snap_dir));
   recover_from_states(recovery);
@@ -140,7 +141,8 @@ Result<void> Ranges::recover(storage::LogRecovery& recovery) {
     if (!group.descriptor.empty()) CAIRN_TRY_VOID(recover_group(id, group, recovery));
   }
   for (RangeId id : storage_.store().tablets()) {
-    // It was destroyed, or its create record never became durable, unless that was lost with a damaged log.
+    // A tablet without a replica was being destroyed, or its creation never became durable. It is kept if a corrupt log
+    // may have lost that record.
     const bool kept = recovery.set_aside && !tombstones_.contains(id);
     if (!replicas_.contains(id) && !kept) CAIRN_TRY_VOID(storage_.store().drop(id));
   }

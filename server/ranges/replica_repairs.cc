@@ -19,8 +19,9 @@ namespace cairn::server {
 using storage::join_path;
 
 namespace {
-constexpr Duration kRepairPause = kSecond;      // between two requests for a snapshot
-constexpr Duration kPeersWithin = 5 * kSecond;  // if there are others, they have been heard of by then
+constexpr Duration kRepairPause = kSecond;  // The pause between two requests for a snapshot.
+// If the cluster has other nodes, this one has heard from them within this time.
+constexpr Duration kPeersWithin = 5 * kSecond;
 }  // namespace
 
 void ReplicaRepairs::tablet_damaged(RangeId range, const Error& error) {
@@ -28,7 +29,7 @@ void ReplicaRepairs::tablet_damaged(RangeId range, const Error& error) {
   if (loop_.stopped() || replica == nullptr) return;
   loop_.note(LogLevel::kError, range, to_string(error));
   asked_.try_emplace(range, 0);
-  replica->step(consensus::Damaged{});  // Its log is whole. It serves nothing until a snapshot is installed.
+  replica->step(consensus::Damaged{});  // The replica's log is intact. It serves nothing until a snapshot is installed.
 }
 
 void ReplicaRepairs::tick() {
@@ -57,7 +58,7 @@ void ReplicaRepairs::forget(RangeId range) {
 
 void ReplicaRepairs::watch(const Replica& replica) {
   const auto& core = replica.core();
-  // Where the log was lost too, the tablet was found damaged before it had a replica.
+  // If the log was lost too, the corruption was found before the replica existed, so it is reported here.
   if (core.damaged() && asked_.try_emplace(replica.range(), 0).second) {
     loop_.note(LogLevel::kError, replica.range(), replica.status().tablet.corruption);
   }
@@ -106,7 +107,7 @@ Result<void> ReplicaRepairs::find_leftovers() {
   return {};
 }
 
-// Manifests last: while one is there, the next start knows that the other files are of no use.
+// The corrupt manifests are removed last. After a crash in between, they show that the other files are leftovers.
 void ReplicaRepairs::remove_leftovers() {
   loop_.note(LogLevel::kInfo, "every replica is repaired: the corrupt files are removed");
   std::vector<std::string> files = std::exchange(orphans_, {});
@@ -115,7 +116,7 @@ void ReplicaRepairs::remove_leftovers() {
   std::string log = log_damaged ? join_path(storage_.paths().log, std::string(storage::kDamagedSegments)) : "";
   manifests_.clear();
   log_damaged = false;
-  // What stays is found again by the next start.
+  // Errors are ignored, because the next start finds the remaining files again.
   storage_.env().background->submit(JobPriority::kLow,
                                     [fs = storage_.env().fs, files = std::move(files), log = std::move(log)]() mutable {
                                       if (!log.empty()) (void)storage::remove_tree(*fs, std::exchange(log, {}));

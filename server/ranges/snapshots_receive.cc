@@ -1,4 +1,4 @@
-// Snapshots that come: written, checked, installed.
+// Receives snapshots from leaders: writes their files, verifies them, and installs them.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -23,14 +23,16 @@
 namespace cairn::server {
 namespace {
 
-constexpr Duration kDiskStandstill = 60 * kSecond;  // without progress of the own disk
-constexpr Duration kTellEvery = kSecond;            // that files are being checked
-constexpr Duration kInstallPause = kSecond;         // between two tries on a full disk
-constexpr uint64_t kSyncEvery = 1u << 20;           // bytes: the log waits behind whatever one sync hands to the disk
+// A transfer fails if the local disk makes no progress for this long.
+constexpr Duration kDiskStandstill = 60 * kSecond;
+constexpr Duration kTellEvery = kSecond;     // How often the sender is told that the files are still being verified.
+constexpr Duration kInstallPause = kSecond;  // The pause between two attempts to install on a full disk.
+// Files are synced after this many bytes, because a larger sync would delay the writes of the log.
+constexpr uint64_t kSyncEvery = 1u << 20;
 constexpr uint64_t kLargeGainShare = 8;
 
-// Writes what has come. With the last of it: makes the files durable, checks them, and only then describes them in
-// META. In slices, in the background.
+// Writes received chunks in the background, in small steps. After the last chunk it syncs and verifies the files, and
+// only then writes META, which marks the snapshot as complete.
 class ReceiveJob {
  public:
   ReceiveJob(storage::FileSystem& fs, std::string dir, std::deque<SharedBytes> chunks,
@@ -52,7 +54,7 @@ class ReceiveJob {
     return {};
   }
   bool last() const { return last_.has_value(); }
-  const Result<void>& result() const { return result_; }  // once there are no steps any more
+  const Result<void>& result() const { return result_; }  // Valid after the last step.
 
  private:
   Result<bool> work() {
@@ -157,7 +159,8 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
 }
 
 void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
-  for (const auto& [key, other] : incoming_) {  // a leader that starts again, or another leader
+  // Look for an earlier transfer of this range, from the same leader or a former one.
+  for (const auto& [key, other] : incoming_) {
     if (other.begin.range == begin.range && !other.installing) {
       end_incoming(key, "another one has begun");
       break;
@@ -196,8 +199,8 @@ void Snapshots::begin_incoming(NodeId from, SnapshotBeginFrame begin) {
   write_more(key);
 }
 
-// Two kinds of snapshot may draw on the reserve. The system range is small, and a node that lacks it is of no use. A
-// snapshot that frees room may take half of the reserve, since flushes and the log go on while it comes.
+// Two kinds of snapshot may use the disk reserve. That of the system range is small and essential. One that replaces a
+// larger replica may use half of it, since flushes and the log continue during the transfer.
 std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
   const RangeId range = incoming.begin.range;
   if (range == kSystemRange) return host_.claim_disk(incoming.expected, storage::DiskUse::kFreeing);
@@ -210,14 +213,14 @@ std::optional<TempBytes> Snapshots::claim_for(const Incoming& incoming) {
   return claim;
 }
 
-// A copy that gets a snapshot lacks entries that were committed without it. It may make way for the snapshot if
-// the range can do without it. Its log stays, with its votes. Like a damaged replica it then asks for the next
-// snapshot.
+// Refuses a snapshot that does not fit on the disk. If the range can do without this outdated replica, its data may be
+// deleted to make space. It keeps its log and votes, and asks for a new snapshot as a corrupt replica does.
 void Snapshots::refuse_for_room(Incoming& incoming) {
   const RangeId range = incoming.begin.range;
   Replica& replica = *ranges_.find(range);
   const uint64_t own_bytes = replica.tablet().stats().sstable_bytes, room = host_.room_without(own_bytes);
-  // A full node may owe more than any one range can free. Then several copies go before their snapshots fit.
+  // A full node may lack more space than one range can free. Then several replicas are deleted before any snapshot
+  // fits.
   const bool gains = !node_.full.account         ? incoming.expected <= room
                      : incoming.expected <= room ? frees_room(incoming.expected, own_bytes)
                                                  : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
@@ -240,7 +243,8 @@ void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
   if (!chunk) return;
   for (auto& [key, incoming] : incoming_) {
     if (incoming.from != from || incoming.transfer != chunk->transfer) continue;
-    if (incoming.installing) return;  // The log has its mark, so a late chunk must not end the transfer.
+    // The installation is already recorded in the log, so a late chunk must not abort it.
+    if (incoming.installing) return;
     const auto& files = incoming.begin.files;
     if (crc32c(chunk->data) != chunk->crc || chunk->file >= files.size() ||
         chunk->offset + chunk->data.size() > files[chunk->file].bytes) {
@@ -248,7 +252,8 @@ void Snapshots::on_chunk(NodeId from, const SharedBytes& frame) {
     }
     uint64_t place = chunk->offset;
     for (size_t file = 0; file < chunk->file; ++file) place += files[file].bytes;
-    if (place != incoming.received) return;  // from before or behind a lost connection
+    // Ignore a duplicate, or a chunk after a gap. A lost connection causes both.
+    if (place != incoming.received) return;
     incoming.received += chunk->data.size();
     metrics_.bytes_received.add_owned(chunk->data.size());
     incoming.chunks.push_back(frame);
@@ -299,14 +304,15 @@ void Snapshots::write_more(uint64_t key) {
   });
 }
 
-// Nothing has changed but the directory, which goes. The sender hears of it and may begin anew; a damaged replica asks
-// by itself.
+// Only the snapshot's directory has to be removed. The sender is told and may start again, and a corrupt replica
+// repeats its request anyway.
 void Snapshots::write_failed(uint64_t key, const Error& error) {
   if (error.code == ErrorCode::kCorruption) metrics_.damaged_in.add_owned();
   end_incoming(key, to_string(error));
 }
 
-// One deciding record, in the log; then the manifest edit; then the core.
+// Installs in three steps: a log record commits the installation, then the manifest is edited, and then the consensus
+// core is told.
 void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
@@ -336,7 +342,7 @@ void Snapshots::installed(uint64_t key, const Result<void>& result) {
     loop_.run_after(host_.make_room() ? 0 : kInstallPause, [this, key] { install(key); });
     return;
   }
-  // The mark says that this replica's state is the snapshot: without it there is no state.
+  // The log already says that the snapshot is this replica's state, so the node cannot continue without it.
   if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;
   if (Replica* replica = ranges_.find(begin.range)) {
@@ -357,7 +363,7 @@ void Snapshots::end_incoming(uint64_t key, const std::string& failure) {
                fmt::format("the snapshot from node {} could not be installed: {}", incoming.from.value, failure));
   }
   reply(incoming, failure.empty() ? SnapshotReplyFrame::Status::kInstalled : SnapshotReplyFrame::Status::kFailed);
-  storage_.store().remove_snapshot(incoming.dir);  // leftovers go at start
+  storage_.store().remove_snapshot(incoming.dir);  // If this fails, the next start removes the files.
 }
 
 void Snapshots::tell_progress(Instant now) {

@@ -36,7 +36,7 @@ Birth birth_of(const sharding::RangeDescriptor& right, const consensus::Replicat
 void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& order,
                             const storage::AppliedPosition& at) {
   auto [left, right] = sharding::after_split(order, at.index, at.term);
-  // If the entry is applied a second time, after damage, the right half may be here already or have left.
+  // If the split is replayed after a repair, the right half may exist here already, or may have moved away.
   const bool both = ranges_.may_make(right) && storage_.store().find(right.id) == nullptr;
   storage::Reshape what{{left.id}, right.start_key, {child_of(left)}, at};
   if (both) {
@@ -68,7 +68,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
 
 bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
   if (const auto known = merges_.find(row.id); known != merges_.end()) return known->second == Merge::kUnderWay;
-  // After its first order the row is no longer what the other replicas began with.
+  // A local merge needs the new range's initial descriptor, from which the other replicas have started too.
   if (row.made_from.empty() || row.serial != 0 || storage_.store().find(row.id) != nullptr) return false;
   std::vector<Replica*> parents;
   for (const auto& [range, serial] : row.made_from) {
@@ -110,7 +110,7 @@ void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<
   ranges_.find(right)->applier().end_reshape();
   loop_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
     merges_.erase(id);
-    if (damaged) merges_[id] = Merge::kDamaged;  // it begins blank
+    if (damaged) merges_[id] = Merge::kDamaged;  // The merged replica will start empty, and get a snapshot.
     ranges_.shapes_changed();
   });
 }

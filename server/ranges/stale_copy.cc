@@ -5,14 +5,14 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kLeftOutAfter = 3 * kSecond;  // A follower that has taken no entry for so long is left out.
+constexpr Duration kLeftOutAfter = 3 * kSecond;  // A follower that has accepted no entry for this long counts as stale.
 constexpr Duration kQuietAfter = kSecond;
 constexpr Duration kRoundOfBusyRangeEvery = 30 * kSecond;
-// Every offer reads the whole range, so one that can only renew the guess is rare.
+// Offering a snapshot reads the whole range. So offers that only refresh the estimate of the follower's size are rare.
 constexpr Duration kGuessLasts = 3600 * kSecond, kGuessOfChangedCopyLasts = 60 * kSecond;
 }  // namespace
 
-// A round waits for a pause in the writes, so that a series of deletions costs one snapshot and not many.
+// Snapshots are offered during a pause in the writes, so that a series of deletions costs one snapshot and not many.
 bool StaleCopy::round_is_open(const Facts& facts) {
   if (!match_) round_at_ = facts.now + kRoundOfBusyRangeEvery;
   if (std::exchange(match_, facts.match) != facts.match) {
@@ -35,7 +35,7 @@ StaleCopy::Step StaleCopy::next(const Facts& facts) {
   if (facts.refused_bytes) {
     stale_bytes_ = *facts.refused_bytes;
   } else if (facts.now >= guess_ends_) {
-    return Step::kOffer;  // A refusal tells the size of the copy.
+    return Step::kOffer;  // Even a refusal is useful, because it reports the size of the follower's replica.
   }
   compacted_for_ = std::max(compacted_for_, facts.live_bytes);
   if (frees_room(facts.live_bytes, std::min({stale_bytes_, facts.bytes, compacted_for_}))) return Step::kCompact;

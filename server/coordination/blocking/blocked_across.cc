@@ -32,7 +32,8 @@ void BlockedAcross::attempt() {
   transactions_.submit(
       {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
        .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) { answered(reply, rows); }),
-       // A client that has closed its side still gets what is there at first.
+       // The first attempt runs even if the client has closed its sending side, so it still gets an element that is
+       // there.
        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
        .only_reads = !takes_,
        .watches = true});
@@ -51,7 +52,8 @@ void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows)
 }
 
 void BlockedAcross::listen(TransactionReadCache& rows) {
-  std::map<size_t, std::pair<std::string, std::string>> marks;  // Each share has one of its keys, and all their marks.
+  // For each range: one of its keys, for routing, and the watch marks of all its keys.
+  std::map<size_t, std::pair<std::string, std::string>> marks;
   for (const std::string& name : keys_) {
     const TransactionReadCache::Key& key = rows.want(name);
     const std::string mark = WatchMark{key.moment}.encode();
@@ -62,11 +64,11 @@ void BlockedAcross::listen(TransactionReadCache& rows) {
   for (const auto& [share, of_range] : marks) {
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
-    put_varint(client, share);  // Two shares may have become one range since.
+    put_varint(client, share);  // This keeps the ids distinct if two of the ranges have merged since.
     const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client,
                          key = of_range.first](std::string_view reply) {
       const auto alive = weak.lock();
-      // A reservation that no attempt will redeem goes back.
+      // Return a key reservation that no further attempt is going to use.
       if (!(alive && key_changed(attempt, reply)) && reply == kKeyReserved)
         sender.send(kListenStep, key, {client, {}, {}, {}});
     };

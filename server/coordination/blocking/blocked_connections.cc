@@ -18,7 +18,7 @@ void BlockedCommand::schedule(Instant due) {
   table_.arm();
 }
 
-// Whoever has called into the command keeps it alive.
+// Removes the command from the table. The caller holds a reference, so it is not destroyed here.
 void BlockedCommand::leave() {
   schedule(kNever);
   left_ = true;
@@ -46,7 +46,7 @@ void BlockedConnections::add(const std::shared_ptr<BlockedCommand>& command) {
   command->attempt();
 }
 
-// The attempt comes in the next turn, because another connection's command may be running.
+// The command ends in the next iteration of the event loop, because another connection's command may be running now.
 bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   const auto found = by_session_.find(session);
   if (found == by_session_.end() || stopped_) return false;

@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 namespace {
-// The answer to a renewal brings the client's place in the queue, which it keeps under the next leader.
+// The first renewal comes early, because its reply has the client's queue position, which then survives a failover.
 constexpr Duration kFirstRenewal = 250 * kMillisecond;
 constexpr size_t kLossesMax = 16;
 constexpr std::string_view kLeaderNotAsked =
@@ -31,7 +31,7 @@ BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const 
       takes_(wait.takes()),
       renew_every_(wait.recheck_interval().value_or(kRenewEvery)) {
   deadline_ = deadline_in(wait.timeout_ms, loop_.now());
-  // The clock counts only milliseconds.
+  // The clock has only millisecond resolution, so a counter keeps the arrival times distinct.
   shared.last_arrival_us = std::max(shared.last_arrival_us + 1, loop_.own_clock().wall_ms() * 1000);
   ticket_ = {.client = {node_.identity.node, node_.identity.incarnation.value, call.target.id},
              .command = shared.last_attempt + 1,
@@ -71,9 +71,10 @@ void BlockedInRange::send() {
   const bool first = ticket.attempt == ticket.command;
   if (first) ticket.arrival_us = 0;
   // An earlier leader may have found nothing only because it was deposed, or because of a pop that never committed. So
-  // a timeout holds only by what the leader that confirms it has seen itself.
+  // the current leader has to check the keys itself before a timeout is reported.
   if (end_ == Unblock::kTimeout && !CAIRN_PLANTED("timeout-trusts-earlier-leader")) ticket.waited = false;
-  // No leader has the term 0. With its own it tells its commit.
+  // If the range's log is unknown here, send term 0. The leader rejects that, and replies with its term and commit
+  // index.
   const auto log = range_router_.known_log(range_);
   if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
   if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = BlockingTicket::kNeverServed;
@@ -98,8 +99,8 @@ void BlockedInRange::send() {
                     }));
 }
 
-// No attempt is under way. One whose answer was lost may have taken an element, and then the command must not run
-// again.
+// Routes the command again, once no attempt is in flight. If an attempt's reply was lost, it may have popped an
+// element, and then the command ends instead.
 void BlockedInRange::hand_over() {
   if (unsure_) return conclude();
   if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_without_element();
@@ -109,8 +110,8 @@ void BlockedInRange::hand_over() {
   table_.add(std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_, ticket_.waited));
 }
 
-// An element ends the command at once, for its receipt stops all other attempts. Everything else ends it only when no
-// attempt can take an element any more.
+// A reply with an element ends the command at once, because its receipt stops all other attempts. Any other reply ends
+// it only when no attempt can pop an element any more.
 void BlockedInRange::answered(uint64_t attempt, std::string_view reply) {
   if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
   take_note(attempt, reply);
@@ -130,7 +131,7 @@ void BlockedInRange::answered_without_queueing(uint64_t attempt) {
 void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
   if (is_indeterminate(outcome_of(reply))) last_before_loss_ = shared_.last_attempt;
   const bool withdrawn = is_verdict(verdict_, Verdict::kNothing);
-  if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // Another attempt would wait for the same copies.
+  if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // A retry would wait for the same missing replicas.
     unsure_ = true;
     verdict_ = reply;
   } else if (is_indeterminate(outcome_of(reply))) {
@@ -138,14 +139,15 @@ void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
     ++losses_;
     verdict_.clear();
   } else if (is_verdict(reply, Verdict::kUnknown) && !unsure_) {
-    // No answer was lost, so the other attempts tell what the leader cannot. The next one says so.
+    // The leader cannot tell whether an earlier attempt popped. But no reply was lost, so this node can, and says so in
+    // its next attempt.
     ++losses_;
   } else if (outcome_of(reply) == Outcome::kRangeChanged) {
     if (!withdrawn) verdict_.clear();
   } else if (is_verdict(reply, Verdict::kAgain)) {
     if (!withdrawn) verdict_.clear();
     Decoder in(reply.substr(1));
-    if (in.at_end()) return;  // The attempt was overtaken.
+    if (in.at_end()) return;  // A newer attempt has reached the leader first.
     ticket_.unserved_to = std::max(ticket_.unserved_to, in.varint());
     ticket_.arrival_us = in.varint();
     ticket_.waited = true;

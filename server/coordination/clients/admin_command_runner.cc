@@ -32,7 +32,8 @@ Result<LineWords> words_of_line(size_t at, const std::string& line) {
   if (line.find_first_of(std::string_view("\r\n\0", 3)) != std::string::npos)
     return wrong_line(at, R"(holds a line end or a zero byte; write "\n" or "\x00", in double quotes)");
   RequestParser parser(limits);
-  const std::string input = " " + line + "\n";  // with the blank it is an inline command, whatever it begins with
+  // The leading blank makes the parser read an inline command, even if the line begins with '*'.
+  const std::string input = " " + line + "\n";
   const ParseStatus status = parser.next(input).status;
   if (status != ParseStatus::kCommand)
     return wrong_line(at, status == ParseStatus::kNeedMore ? "is empty" : "has unbalanced quotes");
@@ -95,7 +96,7 @@ Result<std::vector<LineWords>> parse_admin_commands(const std::vector<std::strin
 
 }  // namespace
 
-// One request. In front of the operator's commands stand those that set the session up: AUTH and SELECT.
+// The state of one admin request. AUTH and SELECT set up the session before the operator's commands run.
 struct AdminCommandRunner::Run {
   explicit Run(CommandRouter& router) : session(router) {}
   bool in_setup() const { return next <= setup_commands; }
@@ -104,7 +105,7 @@ struct AdminCommandRunner::Run {
   std::vector<LineWords> commands;
   size_t setup_commands = 0;
   std::vector<AdminCommandReply> replies;
-  size_t next = 0;  // The command in front of this index is under way.
+  size_t next = 0;  // The index of the next command. The one before it is running.
   size_t room = AdminCommandRequest::kReplyBytesKept;
   TimerId deadline = 0;
   Done done;
@@ -141,7 +142,8 @@ void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& c
   });
   std::string input;
   append_command(input, {}, LineWords{"SELECT", std::to_string(database)});
-  append_command(input, {}, LineWords{"CLIENT", "NO-TOUCH", "ON"});  // A look at a key must not save it from eviction.
+  // Inspecting a key must not count as a use for eviction.
+  append_command(input, {}, LineWords{"CLIENT", "NO-TOUCH", "ON"});
   for (const LineWords& command : commands) append_command(input, {}, command);
   const auto take_replies = [this, id](std::string replies, bool answered) {
     if (!answered) return finish_read(id, Error{ErrorCode::kUnavailable, "the session was closed"});
@@ -190,7 +192,7 @@ void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {
   run_next_command(id);
 }
 
-// Each command runs in a turn of its own, so that other clients are served in between.
+// Each command runs in its own iteration of the event loop, so that other clients are served in between.
 void AdminCommandRunner::run_next_command(uint64_t id) {
   Run& run = *runs_.at(id);
   AdminCommandReply& reply = run.replies[run.next];

@@ -19,7 +19,8 @@
 
 namespace cairn::server {
 namespace {
-// A command may have come before this node knew the prefix rules. Where they part its keys, the fence refuses it.
+// Chooses the keyspace again by the current prefix rules, which this node may not have known when the command arrived.
+// If they assign its keys to different keyspaces, it stays unchanged and the leader refuses it.
 CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
   if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
   std::optional<KeyspaceId> taker;
@@ -56,7 +57,7 @@ CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ran
         Session* found = hub_.find(session);
         if (found == nullptr) return;
         found->room_granted(bytes);
-        hub_.notify_owner(session);  // its owner reads on
+        hub_.notify_owner(session);  // Lets the server continue reading from the connection.
       }) {
   hub_.unblock = [this](uint64_t session, Unblock reason) { return blocked_.unblock(session, reason); };
   const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
@@ -117,8 +118,8 @@ void CommandRouter::client_closed(uint64_t session) {
   range_router_.forwarding().client_closed(session);
 }
 
-// After a standstill the commands go on behind the timers that are due. One of these finds the clients that have given
-// up meanwhile.
+// After a stall, the commands continue only after the expired timers. One of those detects the clients that have
+// disconnected meanwhile.
 bool CommandRouter::await_blocks(uint64_t session) {
   return prefetcher_.await_blocks([this, session, began = loop_.now()] {
     const auto go_on = [this, session] {
@@ -155,11 +156,13 @@ CommandRouter::Admission CommandRouter::admit(CommandCall& call, Way way, RespWr
   if (way == Way::kConvergent) {
     if (const std::string refusal = range_router_.admit_convergent(call); !refusal.empty()) return refuse(refusal);
   }
-  // A transaction begins when all earlier commands are answered, and its steps wait for their ranges by themselves.
+  // A transaction across ranges never queues here. It begins only when all earlier commands are answered, and each of
+  // its steps waits for its own range.
   bool queues = way != Way::kAcrossRanges && range_router_.forwarding().unrouted(call.target.id);
   if (way == Way::kAllRanges) queues = queues || !range_router_.ranges_known(keyspace);
   if (way == Way::kBlocking || way == Way::kConvergent) queues = queues || !range_router_.range_at(call);
-  // Only the RangeRouter can tell that a command leaves the followers of other ranges good for the session's reads.
+  // A command that bypasses the RangeRouter may write to any range, so the session's later follower reads have to
+  // assume that it did.
   if (queues || (way != Way::kOneRange && way != Way::kConvergent))
     range_router_.follower_reads().passed_by(call.target.id);
   if (!queues) return Admission::kGoesOn;
@@ -177,7 +180,8 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
                   : consensus::is_convergent(place.keyspace) ? Way::kConvergent
                   : waits                                    ? Way::kBlocking
                                                              : Way::kOneRange;
-  // If a range has sent the call back, later commands of its connection wait for its reply, also for one given at once.
+  // If a range has returned the call to be run as a transaction, the later commands of its connection wait for it. They
+  // have to be released even if the reply is immediate.
   const auto answered = [&](bool at_once) {
     if (at_once && way == Way::kAcrossRanges) range_router_.forwarding().go_on_behind(call.target);
     return at_once;
@@ -209,7 +213,8 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
   const std::optional<RangeId> range = range_router_.range_at(call);
   if (!range) return false;
   if (!consensus::is_convergent(call.place.keyspace) && block(call)) return true;
-  // In a stream it could wait for earlier replies, while later commands would go to other ranges.
+  // After a split, the call goes back to its session. In a forwarding queue it could be overtaken by later commands for
+  // other ranges.
   range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
                                       : range_router_.route(call.target.id, *range, call, deadline);
   return true;

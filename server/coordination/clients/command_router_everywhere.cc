@@ -89,7 +89,7 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
   loop_.run_later([this, target = call.target, bytes = std::move(bytes)] { range_router_.deliver(target, bytes); });
 }
 
-// Of a SCAN nearly always: the cursor lies in a range that is led here, and one page of it is in memory.
+// The fast path of SCAN: this node leads the cursor's range, and the next page is in memory.
 bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
   if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(session)) return false;
   uint64_t cursor = 0;
@@ -109,8 +109,8 @@ bool CommandRouter::asks_for_share(const CommandCall& call) const {
   return session != nullptr && session->of_cluster_client();
 }
 
-// Each page is its own turn of the loop. They need no place among the commands of the connection: it sends nothing more
-// before it has the reply.
+// Each page is requested in its own iteration of the event loop. Pages need no ordering with other commands, because
+// the connection sends nothing more until it has the reply.
 void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
   const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
     loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
@@ -157,8 +157,8 @@ std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) con
   return keyspaces;
 }
 
-// The counts follow the earlier writes of the connection, as the flush itself would. A keyspace whose keys cannot be
-// counted may have some.
+// Finds out whether a flush would delete anything. The counts are ordered after the connection's earlier writes, as the
+// flush would be. A keyspace that cannot be counted is assumed to have keys.
 void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
                                       std::function<void(bool)> done) {
   if (keyspaces.empty()) return done(false);
@@ -184,9 +184,9 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
   const auto go_on = [=, this, done = std::move(done)](bool is_empty) {
     is_empty ? flush_removes_any(flush, keyspaces, done) : done(true);
   };
-  // A feed makes its stream again right after a FLUSHALL. If that key counted, the next FLUSHALL of a cluster client
-  // would take a backup of it, which would hide the good one. The keys are counted again when the streams are known to
-  // exist, because the first count may have found another key in the place of a stream.
+  // The streams of change feeds do not count, because a feed recreates its stream right after a FLUSHALL. Otherwise a
+  // second FLUSHALL would take an almost empty backup, which would hide the useful one. The keys are counted again once
+  // the streams are known to exist, because the first count may have seen another key instead.
   std::set<std::string> streams;
   for (const KeyspaceId id : hub_.keyspaces.with_feed) {
     const Feed feed = Feed::decode(node_.directory.feed(id));
@@ -228,7 +228,7 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
   const KeyspaceId keyspace = keyspaces.back();
   if (call.spec->evaluate == nullptr || !has_merge_under_way(node_.directory, keyspace))
     return ask_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
-  // A flush cannot go on if it has emptied only one of two ranges that merge. So it waits for the merges that it knows.
+  // A flush fails if two ranges merge after it has emptied only one of them. So it first waits for the known merges.
   const auto is_given_up = [this, target = call.target, grace_end = loop_.now() + kClosedClientGrace] {
     const bool closed = target.kind == ReplyTarget::Kind::kSession && range_router_.forwarding().closed(target.id);
     return !range_router_.awaited(target) || (closed && loop_.now() >= grace_end);
@@ -246,12 +246,13 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
                                       bool flushed, uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
-  // The system range knows no fence, so this node checks it before it has indexes dropped.
+  // The system range does not check whether an import has locked the keyspace, so this node does before it drops
+  // indexes.
   const auto refusal = [=, this] {
     const bool can_be_judged = import != 0 || level() >= kNumberedFlushesLevel;
     return fence_refusal(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
   };
-  // A flush takes the indexes first: a global one would lose postings of keys that are written meanwhile.
+  // A flush drops the indexes first. Otherwise a global index would lose the entries of keys written during the flush.
   if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
     if (const std::string_view error = refusal(); !error.empty())
       return loop_.run_later([this, target = call.target, reply = error_of_parts(error_reply(error), flushed)] {
@@ -264,7 +265,7 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
   }
   keyspaces.pop_back();
   RangeBroadcast all{call, deadline, {}, {}};
-  // The other keyspaces of a FLUSHALL may not know the consistency.
+  // FLUSHALL covers keyspaces that may not support the connection's consistency level. These use their default.
   Consistency& consistency = all.call.target.consistency;
   if (consistency == Consistency::kSession ||
       !consistency_refusal(consensus::protocol_of(keyspace), consistency).empty())
@@ -281,7 +282,8 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
     if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && refusal().empty())
-      indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});  // they were made meanwhile
+      // Drop the indexes that were created during the flush.
+      indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return ask_keyspaces(call, keyspaces, kNever, some, import);
     if (!error.empty())
@@ -311,7 +313,7 @@ void CommandRouter::decommission(NodeId node, Done done) {
   request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
 }
 
-// From the node that leads most.
+// Takes over one range from the node that leads the most.
 void CommandRouter::lead_one_more(Done done) {
   const NodeId self = node_.identity.node;
   std::map<NodeId, size_t> led;

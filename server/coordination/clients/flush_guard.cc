@@ -74,8 +74,8 @@ void FlushGuard::await_end(uint64_t serial, const Flush& flush, const ReplyDone&
     return CAIRN_PLANTED("flush-after-the-cut") && catalog().job && catalog().job->serial == serial &&
            catalog().job->cut != 0;
   };
-  // A cluster client may send its flush to all nodes at once, and the later ones then share the next backup. If this
-  // flush ran meanwhile, that backup would have only some of the keys, and would be the latest one.
+  // A cluster client may send its flush to all nodes at once, and the later flushes then share the next backup. This
+  // flush waits for that backup too. Otherwise the latest backup would contain only some of the keys.
   const auto is_saved_again = [this, serial, what = flush.what] {
     return catalog().job && catalog().job->serial == serial + 1 && catalog().job->order.before == what &&
            what.starts_with("FLUSH");

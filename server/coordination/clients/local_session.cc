@@ -10,8 +10,7 @@ namespace cairn::server {
 LocalSession::LocalSession(CommandRouter& router) : router_(router) {}
 
 LocalSession::~LocalSession() {
-  // A data plane that is being destroyed takes its sessions out of the hub first, for its router can withdraw nothing
-  // more.
+  // During shutdown, the data plane has already removed the session from the hub, and its router must not be called.
   if (!session_ || router_.hub().find(session_->id()) == nullptr) return;
   session_->on_close();
   router_.remove_session(session_->id());
@@ -58,7 +57,8 @@ void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void
   });
 }
 
-// The session reports its output from deep inside a delivery or another client's command, so the work has to wait.
+// The work is deferred, because the session reports output while a delivery or another client's command is on the
+// stack.
 void LocalSession::schedule_turn() {
   if (!std::exchange(turn_scheduled_, true)) router_.hub().run_after(0, life_.guard([this] { take_turn(); }));
 }
@@ -73,7 +73,7 @@ void LocalSession::take_turn() {
   session_->on_output_sent();
   const bool answered = session_->idle() && session_->input_bytes() == 0 && !replies_.empty();
   if (answered || session_->wants_close()) return std::exchange(done_, {})(std::exchange(replies_, {}), answered);
-  // The session does not report what the calls above have brought about.
+  // The session sends no notification for output that the calls above have produced, so check for it here.
   if (session_->yields() || !output.empty()) schedule_turn();
 }
 

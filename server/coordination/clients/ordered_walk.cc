@@ -9,7 +9,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kOrderedItemBytes = 80;  // what a key takes here beside its bytes
+constexpr uint64_t kOrderedItemBytes = 80;  // The memory that a key in the result takes besides its bytes.
 
 bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
 }  // namespace
@@ -48,7 +48,7 @@ void OrderedWalk::set_out(Argv argv) {
   }
 }
 
-// The first argument is the key, or what stands for it.
+// Sends a command to the range of `words[1]`, which is a key or a position in the key order.
 void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   send(argv, {place_.keyspace, sharding::key_slot(words[1])},
@@ -74,7 +74,7 @@ void OrderedWalk::ask() {
                                                                    : sharding::ordered_end(place_.keyspace));
     if (last != nullptr) place = sharding::key_of_bound(last->start_key).value_or("");
   }
-  // Pages grow while keys are passed over, or a small LIMIT would take a page for each key that has expired.
+  // Pages grow with the number of skipped keys. Otherwise a small LIMIT would cost one page for each expired key.
   KeyInterval asked = left_;
   asked.limit = std::max(left_.limit, passed_);
   send_words(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::page);

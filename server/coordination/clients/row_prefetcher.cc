@@ -9,7 +9,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kHintedBytesMax = 256;  // of a key and of a member: a longer one takes more time to copy than to fetch
+// Longer keys and members are not prefetched, because copying them would cost more than it saves.
+constexpr size_t kHintedBytesMax = 256;
 }  // namespace
 
 [[gnu::always_inline]] inline Replica* RowPrefetcher::replica_at(KeyPlace place, bool on_followers) const {

@@ -21,9 +21,12 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kKeysOfFirstPage = 16, kKeysOfPageMax = 128;  // A page in the background pins the rows of its keys.
-constexpr size_t kBytesOnLoopMax = size_t{16} << 10;           // of pages; more become a reply in the background
-constexpr size_t kCopiesOfPages = 3;  // A reply takes about twice the bytes of its pages, beside them.
+// The keys per page are limited, because a page that is read in the background pins all their rows.
+constexpr size_t kKeysOfFirstPage = 16, kKeysOfPageMax = 128;
+// If the pages are larger than this, the reply is built on a background thread.
+constexpr size_t kBytesOnLoopMax = size_t{16} << 10;
+// Memory is reserved for the pages and for the reply, which is about twice their size.
+constexpr size_t kCopiesOfPages = 3;
 constexpr size_t kBatchesOfSlice = 1024, kBytesOfSlice = size_t{1} << 20, kSlicesAtOnce = 4;
 constexpr Duration kKeyspacesAwaited = 2 * kSecond;
 constexpr std::string_view kNoSeriesThere = "ERR TSDB: a convergent keyspace holds no time series";
@@ -32,7 +35,8 @@ constexpr ReplyTarget kOwnCall{{ReplyTarget::Kind::kCallback, {}, 0, 0}};
 
 }  // namespace
 
-// A search goes through one keyspace after another. In each range it takes turns: a page of keys, then their series.
+// Searches one keyspace after another. In each range it alternates between listing a page of keys and reading their
+// series.
 class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<Searching> {
  public:
   // `memory` counts the pages, and the reply that is made of them.
@@ -71,7 +75,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
  private:
   struct Cursor {
     series::Stretch left;
-    std::deque<std::string> keys = {};  // whose series are not read yet
+    std::deque<std::string> keys = {};  // The listed keys whose series have not been read yet.
     size_t keys_at_once = kKeysOfFirstPage;
   };
   static RangeBroadcast::Part failure(std::string_view text) { return {.error = error_reply(text)}; }
@@ -90,7 +94,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
             [this, cursor](std::string_view reply) { return take_keys(cursor, reply); }};
   }
 
-  // The search has only keys that a command of its client could name.
+  // Keeps only those keys of a page that the client could also access by name.
   RangeBroadcast::Part take_keys(const std::shared_ptr<Cursor>& cursor, std::string_view reply) {
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
@@ -126,13 +130,14 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
   const bool latest_;
   const size_t bytes_max_;
   const Ended ended_;
-  std::set<KeyspaceId> keyspaces_{selected_.keyspace};  // that are not asked yet
+  std::set<KeyspaceId> keyspaces_{selected_.keyspace};  // The keyspaces that remain to be searched.
   Pages pages_;
   size_t bytes_ = 0;
   MemoryReservation memory_;
 };
 
-// The batches leave in slices, each in a turn of its own. All ranges get their parts of a slice at once.
+// Sends batches of samples in slices, one per iteration of the event loop. The ranges get their parts of a slice in
+// parallel.
 class TimeSeriesCommandRunner::Storing : public std::enable_shared_from_this<Storing> {
  public:
   Storing(TimeSeriesCommandRunner& owner, KeyspaceId keyspace,
@@ -209,7 +214,7 @@ class TimeSeriesCommandRunner::Storing : public std::enable_shared_from_this<Sto
   const Selection selected_;
   const std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches_;
   Done<series::Refusals> done_;
-  size_t sent_ = 0;  // The batches that have left.
+  size_t sent_ = 0;  // The number of batches sent.
   size_t open_ = 0;  // The broadcasts under way.
   series::Refusals refusals_;
   std::optional<Error> error_;
@@ -247,7 +252,8 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
   std::make_shared<Searching>(*this, call, search, kReplyBytesMax, ended)->ask_next_keyspace();
 }
 
-// A sender drops what is refused for good. So a node that may be behind does not say that a keyspace is missing.
+// A remote-write client drops its samples after a permanent error. So a node reports a missing keyspace only if its
+// directory is known to be current.
 void TimeSeriesCommandRunner::open(const std::string& name, Done<KeyspaceId> done) {
   if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(judge(name, true));
   const auto is_current = [this] {

@@ -16,7 +16,8 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kCutPatience = 15 * kSecond;
-constexpr Duration kFirstHold = 200 * kMillisecond;  // It doubles whenever a leader has needed longer.
+// How long leaders hold writes in the first attempt. The time doubles whenever it was too short.
+constexpr Duration kFirstHold = 200 * kMillisecond;
 constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
 constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
 
@@ -28,10 +29,11 @@ std::string refusal_text(RangeId range, std::string_view reply) {
   return fmt::format("range {} {}", range.value, what);
 }
 
-// The holders of a convergent range have a node of every write quorum, in every site.
+// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
 bool meets_quorums(const CutPart& part, const Directory& directory) {
   const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
-  std::map<std::string_view, std::pair<size_t, size_t>> sites;  // the members, and those that are missing
+  // For each site: the number of replicas, and how many of them have no snapshot.
+  std::map<std::string_view, std::pair<size_t, size_t>> sites;
   for (const auto& [node, replica] : part.range.members) {
     const bool by_site = chosen.protocol == consensus::Protocol::kSites && directory.nodes().contains(node);
     auto& [members, missing] = sites[by_site ? std::string_view(directory.nodes().at(node).zone) : ""];
@@ -45,7 +47,8 @@ bool meets_quorums(const CutPart& part, const Directory& directory) {
 }
 }  // namespace
 
-// Drains, marks and releases all ranges once. What it waits for keeps it alive.
+// One attempt at a consistent snapshot: it drains the transactions of all ranges, writes a marker to their logs, and
+// releases them. Its pending callbacks keep it alive.
 class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<Attempt> {
  public:
   struct Plan {
@@ -72,7 +75,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   }
   void begin_phase(size_t answers, Step next) {
     ++phase_;
-    awaited_ = answers + 1;  // and the call of answered() behind the last question
+    awaited_ = answers + 1;  // The extra count is for the call of answered() that follows the last request.
     next_ = next;
   }
   void answered() {
@@ -147,7 +150,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     answered();
   }
 
-  // Now is the moment, if every range turns out to have held its writes until it hears this.
+  // Releases all ranges. This instant is the time of the snapshot, if every range confirms that it has held its writes
+  // until now.
   void confirm() {
     cut_.wall_ms = loop_.wall_ms();
     begin_phase(tokens_.size(), &Attempt::await_directory);
@@ -172,8 +176,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                }));
   }
 
-  // The ranges were chosen by older knowledge. What counts is what their leaders and the system range were at the
-  // marks.
+  // The ranges were chosen from a directory that may have been stale. This checks them against the descriptors that the
+  // leaders and the system range had at their markers.
   bool covers_keyspaces() {
     const auto& keyspaces = directory_->keyspaces();
     std::erase_if(cut_.parts, [&](const CutPart& part) { return !keyspaces.contains(part.range.keyspace_id); });
@@ -237,7 +241,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   const Loop& loop_;
   Plan plan_;
   Cut cut_;
-  std::vector<std::string> tokens_;  // one for each part that may be drained or locked
+  std::vector<std::string> tokens_;  // The lock token for each range that may be drained or locked.
   std::shared_ptr<const Directory> directory_;
   size_t phase_ = 0, awaited_ = 0;
   Step next_ = nullptr;
@@ -249,8 +253,8 @@ void ConsistentCutCoordinator::take(std::function<void(Result<Cut>)> done) {
   Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
 }
 
-// The census of a cut. The holders read their own rows, and only tallies travel; convergent rows are merged here.
-// The callbacks of its open requests own it.
+// Computes the key counts and checksums of a snapshot. Each node reads its own rows and sends only totals, except for
+// eventually consistent ranges, whose rows are merged here. The callbacks of its pending requests own this object.
 class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Count> {
  public:
   Count(ConsistentCutCoordinator& cuts, Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done)
@@ -277,7 +281,7 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
     return {kind, {cut_.id, 0, {cut_.parts[part]}}, std::move(body)};
   }
 
-  // Another holder goes on where one has failed.
+  // If a node fails, another one with the same snapshot continues at the same position.
   void read_page(size_t part) {
     const auto answered = [self = shared_from_this(), part](const Result<std::string>& answer) {
       const auto page = answer ? KeyPage::decode(*answer) : std::nullopt;
@@ -332,9 +336,9 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
 
   ConsistentCutCoordinator& cuts_;
   Cut cut_;
-  std::vector<ExportPageRequest> page_requests_;  // for the next page of each part
-  std::function<void(Result<Census>)> done_;      // null: it has been called
-  size_t begun_ = 0, ended_ = 0;                  // numbers of parts
+  std::vector<ExportPageRequest> page_requests_;  // The request for the next page of each range.
+  std::function<void(Result<Census>)> done_;      // Null once it has been called.
+  size_t begun_ = 0, ended_ = 0;                  // How many ranges have been started and finished.
   Instant keep_at_ = 0;
   Census census_;
 };

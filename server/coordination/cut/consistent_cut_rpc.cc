@@ -18,7 +18,7 @@ Result<std::string> read_part(const storage::TabletImage& image, const CutReques
   if (request.kind == CutRequest::Kind::kRows) return read_versioned_rows(*image.rows(), range, request.body);
   auto page_request = ExportPageRequest::decode(request.body);
   if (!page_request) return Error{ErrorCode::kUnsupported, "the request for a page is malformed"};
-  // A census is of a keyspace that follows a restore, where nothing is deleted for being due.
+  // A count keeps the requested time. It is for a keyspace that is being restored, in which no expired key is deleted.
   if (!page_request->counts) page_request->now_ms = std::max(page_request->now_ms, image.position().time_ms);
   CAIRN_TRY(KeyPage page, read_key_page(*image.rows(), range, *page_request));
   if (page_request->counts) page.bytes = page.census.encode();

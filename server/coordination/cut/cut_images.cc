@@ -31,8 +31,8 @@ void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
   replica.tablet().image([part](Result<Image> image) { part->image = std::move(image); });
 }
 
-// A replica answers a long write before it has applied all of it. A full node would soon drop its copy, so it offers
-// none, and the cut does without it.
+// Waits until the replica has applied everything, because a large write is acknowledged before that. A node with a full
+// disk would soon drop its snapshot, so it offers none.
 void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);

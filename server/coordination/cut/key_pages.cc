@@ -24,7 +24,8 @@ using KeyClass = Census::KeyClass;
 
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
-constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;  // of an encoded ExportPageRequest
+// The flags of an encoded ExportPageRequest.
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;
 
 Error unreadable(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
@@ -63,15 +64,16 @@ std::string collect(storage::PinnedRows& rows, const storage::RowPage& page, Pag
   return page.full(found.size(), bytes) ? found.back().first + '\0' : "";
 }
 
-// A database is named only if a key follows, for Redis refuses a number that it lacks.
+// Writes the RDB record that selects a database only when a key follows, because Redis rejects a database number beyond
+// its configuration.
 std::string& in_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t database) {
   if (std::exchange(named, database) != database)
     rdb::put_length(page.bytes += static_cast<char>(rdb::kDatabaseRecord), database);
   return page.bytes;
 }
 
-// Bytes that have left in a page cannot be taken back. So where unreadable keys are skipped, a key that fills several
-// pages is read twice: first in a trial whose bytes are dropped.
+// Encodes one page of keys. A page that was sent cannot be taken back. So if unreadable keys are to be skipped, a key
+// that spans several pages is read twice, first in a trial whose output is dropped.
 class PageReader {
  public:
   PageReader(storage::PinnedRows& rows, const sharding::RangeDescriptor& range, const ExportPageRequest& page_request,
@@ -96,7 +98,7 @@ class PageReader {
     const uint8_t databases = has_databases(range_) ? kDatabases : 1;
     if (database_ >= databases) return unreadable(range_, {});
     if (has_databases(range_)) (void)enter_database(ctx_, database_);
-    // A page that begins inside a key ends with it.
+    // A page that continues a large key contains no further key.
     const uint64_t bytes = is_inside()            ? 1
                            : page_request_.survey ? kSurveyedPages * page_request_.bytes
                                                   : page_request_.bytes;
@@ -114,7 +116,7 @@ class PageReader {
   }
 
  private:
-  enum class Trial : uint8_t { kNone, kRunning, kPassed };  // of the key at `row_`
+  enum class Trial : uint8_t { kNone, kRunning, kPassed };  // The state of the trial read of the key at `row_`.
 
   bool is_inside() const { return inside_.stage != rdb::DumpPlace::Stage::kStart; }
   bool has_long_places() const { return page_request_.skips_unreadable || page_request_.counts; }
@@ -132,7 +134,8 @@ class PageReader {
     return out;
   }
 
-  // A backup counts its keys, and has a record for all but series. An export has only what its server can load.
+  // A backup (`counts`) has a record for every type but time series. An export has only the types that its target
+  // server can load.
   bool is_in_file(ValueType type) const {
     if (type == ValueType::kJson) return page_request_.counts || form_.dialect.documents;
     return type == ValueType::kBloom ? page_request_.counts : type != ValueType::kSeries;
@@ -176,7 +179,7 @@ class PageReader {
     if (has_record && !record_.empty()) (begun ? page_.bytes : in_database(page_, named_, number_of(ctx_))) += record_;
     if (page_request_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
     if (!complete) return false;
-    // A hash whose fields are all due has no record.
+    // A hash whose fields have all expired has no record.
     if (page_request_.counts && (begun || !record_.empty())) {
       const KeyClass key_class = is_series             ? KeyClass::kSeries
                                  : meta.expire_ms != 0 ? KeyClass::kExpiring
@@ -214,7 +217,7 @@ class PageReader {
     return true;
   }
 
-  // No file has this record. It only gives the series its digest.
+  // This record is never written to a file. It is only the input for the checksum of the series.
   bool make_series_record(Call& call, const std::string& name, const MetaRow& meta) {
     series::Series series(call, name, series::Series::Reach::kOther);
     if (!series.found()) {
@@ -239,12 +242,12 @@ class PageReader {
   RespWriter reply_{unused_, 2};
   EvalContext ctx_{view_, reply_, range_.keyspace_id};
   uint8_t database_ = 0;
-  std::string row_;  // the next meta row, or one below it
+  std::string row_;  // The next meta row to read, or a lower bound for it.
   rdb::DumpPlace inside_;
   Trial trial_ = Trial::kNone;
-  uint64_t key_checksum_ = 0;  // of the key's record so far
-  std::string record_;         // the part of it that was made last
-  uint64_t made_bytes_ = 0;    // for this page, also those that were dropped
+  uint64_t key_checksum_ = 0;  // The checksum of the current key's record so far.
+  std::string record_;         // The latest part of that record.
+  uint64_t made_bytes_ = 0;    // The bytes encoded for this page, including those of trials.
   std::optional<uint64_t> named_;
   KeyPage page_;
 };
@@ -257,7 +260,7 @@ std::string ask_versioned(std::string_view command, std::string_view key, std::s
   return bytes;
 }
 
-// True: it had older ones of other texts.
+// Reduces a string with concurrent values (siblings) to the newest one. True: a different value was dropped.
 bool keep_newest_sibling(consensus::Versioned& state) {
   const auto is_text = [](const consensus::Part& part) { return part.kind == consensus::Part::Kind::kText; };
   const auto newest = std::find_if(state.parts.rbegin(), state.parts.rend(), is_text);
@@ -267,7 +270,7 @@ bool keep_newest_sibling(consensus::Versioned& state) {
          0;
 }
 
-// The record of a key as its clients see it; empty: they see none. Without a value the row is malformed.
+// Returns the RDB record of a key as clients see it, or an empty string if they see no key. None: the row is malformed.
 std::optional<std::string> versioned_record(std::string_view key, std::string row, uint64_t now_ms, bool& siblings) {
   std::string record;
   consensus::Stamp stamp;
@@ -332,7 +335,7 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
   std::optional<uint64_t> named;
   std::string name;
   for (auto& [key, row] : merged) {
-    if (!page.place.empty() && key >= page.place) break;  // A replica has not been read so far.
+    if (!page.place.empty() && key >= page.place) break;  // Some replica has not been read up to this key yet.
     if ((row.empty() && !malformed.contains(key)) || !sharding::user_key_of_meta_row(key, name)) continue;
     bool siblings = false;
     const auto record =

@@ -16,11 +16,12 @@ namespace cairn::server {
 namespace {
 constexpr size_t kExportsMax = 4;
 constexpr Duration kExportBeat = kSecond;
-constexpr Duration kReaderAwaited = 60 * kSecond;  // The cut holds disk space.
+// A client that stops reading is dropped after this time, because the snapshot occupies disk space.
+constexpr Duration kReaderAwaited = 60 * kSecond;
 }  // namespace
 
-// It passes through the parts twice, a page at a time: for the survey, and for the file. One page is read while the one
-// before leaves.
+// Reads all ranges twice, page by page: first to check what can be exported (the survey), and then to write the file.
+// The next page is read while the previous one is sent.
 class RdbExports::Export : public std::enable_shared_from_this<Export> {
  public:
   Export(RdbExports& all, const ClientState& client, ReplyDone done)
@@ -77,7 +78,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     go_on();
   }
 
-  // Where the file has no frames, only the end of the connection can tell that it is incomplete.
+  // A plain RDB stream cannot carry an error, so closing the connection is the only way to report one.
   void fail(const std::string& error) {
     loop_.note(LogLevel::kInfo, "an export has failed: " + error.substr(error.find(' ') + 1));
     if (Session* session = all_.hub_.find(session_); session != nullptr && !framed() && !page_request_.survey) {
@@ -100,7 +101,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     return {kind, {cut_.id, 0, {cut_.parts[part_]}}, std::move(body)};
   }
 
-  // The replica here is asked first. A holder that fails goes to the end of the line.
+  // The local replica is asked first. A node that fails moves to the end of the list.
   void read_page(size_t tries) {
     std::vector<NodeId>& holders = cut_.parts[part_].holders;
     if (const auto own = std::ranges::find(holders, all_.node_.identity.node);
@@ -220,8 +221,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   const rdb::Dialect& dialect_;
   ExportPrecheck survey_{dialect_};
   Cut cut_;
-  std::shared_ptr<const Directory> directory_;  // null: it has no cut yet
-  size_t part_ = 1;                             // behind the system range
+  std::shared_ptr<const Directory> directory_;  // Null until the snapshot is taken.
+  size_t part_ = 1;                             // Part 0 is the system range, which is not exported.
   ExportPageRequest page_request_;
   bool reading_ = false, complete_ = false;
   uint64_t keys_ = 0, unreadable_keys_ = 0;
@@ -248,7 +249,7 @@ void RdbExports::output_sent(uint64_t session) {
   });
 }
 
-// Both go through a copy, for an export that ends leaves the map.
+// This function and the next iterate over a copy, because an export removes itself from the map when it ends.
 void RdbExports::tick() {
   for (const auto& [session, running] : std::map(running_)) running->tick();
 }

@@ -17,11 +17,12 @@ namespace cairn::server {
 namespace {
 constexpr Duration kGatherEvents = 10 * kMillisecond, kAfterFailedStep = 200 * kMillisecond;
 constexpr Duration kTendEvery = kSecond, kTendAtFirstEvery = 50 * kMillisecond;
-constexpr Duration kLeaderAwaited = kSecond;  // Then other ranges have their turn.
+// A step waits this long for a leader, and then makes way for other ranges.
+constexpr Duration kLeaderAwaited = kSecond;
 constexpr size_t kTroubleBytesMax = 200;
 
-// Each step costs two log entries, however few events it has. So a busy range gathers for longer than a quiet one. A
-// very large page shows that writes may be waiting for the publisher.
+// Returns how long to collect events before the next step. Each step costs two log entries, so a busy range collects
+// for longer. After a very large page the pause is short, because writes may be waiting for the publisher.
 Duration pause_after(const feeds::Page& page) {
   constexpr size_t kBusyRows = 4, kBusyBytes = 512, kVeryLargeBytes = 48U << 10U;
   constexpr Duration kGatherWhenBusy = 30 * kMillisecond, kGatherWhenAwaited = 2 * kMillisecond;
@@ -39,7 +40,7 @@ FeedQueue* FeedPublisher::queue_of(RangeId range) {
   return replica != nullptr ? replica->feed_queue() : nullptr;
 }
 
-// What a step has done must outlive this node, whatever the durability of the two keyspaces is.
+// Steps use QUORUM whatever the durability of the two keyspaces, so that their effects survive the loss of this node.
 void FeedPublisher::ask(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words,
                         ReplyDone done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
@@ -145,7 +146,7 @@ void FeedPublisher::maintain_stream(RangeId range, Done done) {
     ask(feeds::kEndCommand, feed.keyspace,
         {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
         [this, range, all, id = feed.id](std::string_view reply) {
-          // A prefix rule takes only keys that do not exist.
+          // If a prefix rule has taken over the stream's key, the stream did not exist, so it needs no final entry.
           const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
           if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
           all->end(is_told);

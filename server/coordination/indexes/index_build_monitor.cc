@@ -9,7 +9,8 @@
 namespace cairn::server {
 namespace {
 constexpr uint8_t kPercentStep = 10;
-constexpr Duration kRestOfLook = 4;  // times its duration
+// After a status query, the monitor pauses for this multiple of the query's duration.
+constexpr Duration kRestOfLook = 4;
 }  // namespace
 
 void IndexBuildMonitor::tick() {

@@ -13,16 +13,18 @@
 
 namespace cairn::server {
 namespace {
-constexpr std::array<size_t, 4> kStepsAtOnce{4, 1, 64, 64};        // of each Kind
-constexpr Duration kGatherFor = 10 * kMillisecond;                 // writes, for one publication
-constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;  // times a step, while other commands run
-// Brief passes, as after a split, are soon over. Those that go on for more steps take only a tenth of the time.
+constexpr std::array<size_t, 4> kStepsAtOnce{4, 1, 64, 64};  // The limit of concurrent steps for each Kind.
+constexpr Duration kGatherFor = 10 * kMillisecond;  // Writes are collected for this long, and then published together.
+// While other commands run, a pass pauses for twice the duration of its last step, up to a maximum.
+constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;
+// Short passes, as after a split, finish quickly. After this many steps, a pass slows down to a tenth of the time.
 constexpr uint64_t kStepsOfBriefPasses = 64;
 constexpr Duration kRestOfLongPass = 9;
 constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields so long after another command has run.
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
-constexpr Duration kStepTimeMax = kSecond;        // for a leader; then other ranges have their turn
-constexpr uint64_t kOwnLine = uint64_t{1} << 62;  // no connection has such an id
+constexpr Duration kStepTimeMax = kSecond;  // A step waits this long for a leader, and then makes way for other ranges.
+// The session id under which steps are routed. No connection has such an id.
+constexpr uint64_t kOwnLine = uint64_t{1} << 62;
 }  // namespace
 
 void IndexMaintenance::wake(RangeId range, bool all) {
@@ -60,7 +62,7 @@ void IndexMaintenance::run_queued() {
   }
 }
 
-// Whoever leads next is woken by itself.
+// The work is dropped if this node has lost the leadership, because the next leader starts its own.
 void IndexMaintenance::step(Name name) {
   const Replica* replica = ranges_.find(name.first);
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(chores_.erase(name));
@@ -77,10 +79,10 @@ void IndexMaintenance::step(Name name) {
   const CommandSpec& spec = name.second == kPass ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
   const std::string position = chore.position;
   std::vector<std::string_view> argv{spec.name, position};
-  // A publication costs round trips, which short steps would multiply.
+  // Yield to other commands with a short step, unless terms are being published: that costs round trips for each step.
   if (name.second == kPass && loop_.now() < yields_until_ && chore.published.empty())
     argv.insert(argv.begin() + 1, indexing::kShortStep);
-  // What it tells of an index must outlive this node, whatever the durability of the keyspace is.
+  // The progress that a step reports must survive the loss of this node, whatever the keyspace's durability.
   const CommandCall call{&spec,
                          argv,
                          {replica->keyspace(), static_cast<uint16_t>(replica->shape().first_slot)},
@@ -119,7 +121,8 @@ void IndexMaintenance::stepped(Name name, std::string_view reply) {
 void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next) {
   std::vector<std::string_view> argv{indexing::kPublishTermsCommand.name};
   argv.insert(argv.end(), keys.begin(), keys.end());
-  // The same keys come back while this node and the range know different indexes.
+  // If the step returns the same keys again, this node and the range disagree about the indexes. Pause, so as not to
+  // spin.
   Chore& chore = chores_.at(name);
   const Duration pause = chore.published == keys ? kGatherFor : 0;
   const OwnedCommand command({&indexing::kPublishTermsCommand,
@@ -132,7 +135,7 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
                                                                     TransactionReadCache* /*rows*/) {
     if (reply.starts_with('+')) {
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
-      // It looks once more, for a publication may leave some terms to the next one.
+      // Run another step, because a publication may leave some terms for the next one.
       if (name.second == kDrain) chores_.at(name).again = true;
       return go_on(name, next, pause);
     }
@@ -156,7 +159,7 @@ void IndexMaintenance::go_on(Name name, std::string next, Duration pause) {
   Chore& chore = chores_.at(name);
   chore.position = std::move(next);
   if (!chore.position.empty()) return end_step(name, pause);
-  if (name.second == kPass) add({name.first, kDrain});  // for what the pass has left
+  if (name.second == kPass) add({name.first, kDrain});  // Publish the terms that the pass has left in the outbox.
   if (chore.again) return end_step(name, kGatherFor);
   chores_.erase(name);
   --running_.at(name.second);

@@ -11,8 +11,10 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kTermsTried = 3, kKeysOfQueryPage = 256;
-constexpr size_t kReplyOnLoopMax = 32U << 10;  // bytes that are gathered; more become a reply in the background
-// If the hits of the reply keep changing their ranks before their documents are read, the query reads all at once.
+// If more bytes were collected, the reply is built on a background thread.
+constexpr size_t kReplyOnLoopMax = 32U << 10;
+// If the hits change their order this often before their documents are read, the query reads ranks and documents
+// together.
 constexpr uint32_t kRankingsMax = 3;
 constexpr uint64_t kTimeoutMaxMs = 24ULL * 3600 * 1000;
 constexpr std::string_view kQueryTimedOut = "-ERR Timeout limit was reached\r\n";
@@ -53,7 +55,7 @@ void IndexQuery::start() {
   ask_next_term();
 }
 
-// A term with many documents has them in all ranges anyway.
+// Looks up which ranges have documents with the next term. For a frequent term, all ranges are asked anyway.
 void IndexQuery::ask_next_term() {
   if (terms_.empty()) return ask_ranges();
   const uint32_t index = plan_.question->index().id;

@@ -30,7 +30,7 @@ bool finds_by_terms(const IndexRecord::Index& index) {
   return index.definition.scope != search::Scope::kLocal && index.percent == IndexRecord::kBuilt;
 }
 
-// FT.PROFILE and FT.EXPLAIN hold the words of another command.
+// Returns the arguments of the query. FT.PROFILE and FT.EXPLAIN wrap another command, which this extracts.
 Result<std::vector<std::string_view>> words_of_question(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = spec.name.starts_with("FT.EXPLAIN") ? "FT.SEARCH" : spec.name;
@@ -52,7 +52,8 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
   return {call.place.keyspace, index.definition.name, index.definition.prefixes, index.lasting_id()};
 }
 
-// The system range keeps no receipts. But no id is given twice, so a drop in doubt is asked again.
+// The system range keeps no receipts, so a lost reply leaves the outcome unknown. Dropping an index can safely be
+// retried, because index ids are never reused.
 void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
                     ReplyDone done) {
   shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
@@ -91,7 +92,7 @@ void SearchCommandRunner::close_unused_cursors() {
   if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_abandoned();
 }
 
-// A name is unknown only if the system range says so.
+// An index is reported as unknown only after this node has caught up with the system range (`is_current`).
 void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   const std::string_view name = call.spec->name;
   if (name == "FT.CREATE") return create(call);
@@ -114,7 +115,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   name.starts_with("FT.EXPLAIN") ? explain(call, *index) : query(call, *index);
 }
 
-// The reply for a UNIQUE field waits until the ranges check it.
+// With a UNIQUE field, the reply waits until all ranges enforce the constraint.
 void SearchCommandRunner::create(const CommandCall& call) {
   const bool is_upgraded = node_.level() >= kDocumentIndexesLevel;
   Result<search::Definition> index = search::parse_definition(
@@ -143,14 +144,15 @@ void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), [this, dropped, deliver = delivery(call)](auto reply) {
     if (reply.starts_with('-')) return deliver(reply);
     request(dropped, [deliver](std::string_view second) {
-      // Another client may have dropped the index first. Any other error leaves it without its documents.
+      // It is fine if another client has dropped the index first. After any other error, the index remains but its
+      // documents are deleted.
       const bool failed = outcome_of(second) != Outcome::kDone;
       deliver(failed ? error_of_parts(second, true) : second);
     });
   })->start();
 }
 
-// The leader of the system range applies the words to the definition as it is then, so no concurrent change is lost.
+// The leader of the system range applies the change to the latest definition, so no concurrent change is lost.
 void SearchCommandRunner::change(const CommandCall& call, const Index& index) {
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = call.spec->name;
@@ -273,7 +275,7 @@ void SearchCommandRunner::drop_named(KeyspaceId keyspace, ReplyDone done) {
           [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
 }
 
-// With databases the index would forbid SWAPDB.
+// A keyspace with numbered databases gets no label index, because an index would prevent SWAPDB.
 void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
   if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
     return;
@@ -283,7 +285,8 @@ void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
           [](std::string_view /*reply*/) {});
 }
 
-// With databases the ranges are always awaited, because they decide about SWAPDB.
+// With numbered databases, the reply always waits until the ranges know the change, because they decide whether SWAPDB
+// is allowed.
 void SearchCommandRunner::request(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());

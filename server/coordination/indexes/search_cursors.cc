@@ -83,7 +83,7 @@ std::string SearchCursors::end_read(uint64_t id, Cursor& cursor, const std::stri
   return rows.starts_with('-') ? rows : fmt::format("*2\r\n{}:{}\r\n", rows, bytes_left == 0 ? 0 : id);
 }
 
-// Freeing many rows takes too long for the loop.
+// The rows are freed in the background, because many of them would stall the event loop.
 void SearchCursors::close(uint64_t id) {
   const std::shared_ptr<Cursor> cursor = std::move(cursors_.extract(id).mapped());
   if (cursor->idle_timer == 0) return;

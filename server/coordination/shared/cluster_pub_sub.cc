@@ -1,4 +1,4 @@
-// The streams of notices between the nodes.
+// The ordered streams that carry notices (pub/sub messages, cache invalidations and subscriptions) between nodes.
 #include "server/coordination/shared/cluster_pub_sub.h"
 
 #include "server/cluster/state/data_plane_metrics.h"
@@ -8,15 +8,15 @@
 
 namespace cairn::server {
 namespace {
-// A cache may be a second old. Its node must have noticed a silent leader before.
+// A client-side cache may be stale for at most a second. So heartbeats must reveal a silent leader sooner than that.
 constexpr Duration kNoticeBeat = 150 * kMillisecond;
 constexpr Duration kNoticeSilence = 600 * kMillisecond;
-// A stream rests this long after its last notice. It then has one empty frame in so many seconds as links have rounds.
+// A stream is quiesced this long after its last notice. It then sends a heartbeat only every rest_rounds() seconds.
 constexpr Duration kStreamRestsAfter = kSecond;
 constexpr Duration kConfirmLimit = 200 * kMillisecond;
 constexpr Duration kSendersRemembered = 60 * kSecond;
 constexpr size_t kNoticeFrameBytes = 64u << 10;
-// Bytes that wait for a node: PUBLISH is refused from the first on, and frames are dropped from the second on.
+// Limits for the bytes queued for one node. Above the first, PUBLISH is refused. Above the second, frames are dropped.
 constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
 }  // namespace
 
@@ -60,7 +60,7 @@ bool ClusterPubSub::congested() const {
   return std::ranges::any_of(peers_, [&](const auto& peer) { return queued_for(peer.first) > kCongestedFrom; });
 }
 
-// A frame that cannot leave takes its number too: the receiver learns of the gap.
+// A frame that cannot be sent still uses up a sequence number, so that the receiver notices the loss.
 void ClusterPubSub::flush(NodeId node, Peer& peer) {
   std::string frame;
   put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
@@ -82,18 +82,19 @@ void ClusterPubSub::end_turn() {
 
 void ClusterPubSub::tick(Instant now) {
   key_counter_.tick();
-  // Only the caches of clients depend on the beat. Without them, an empty frame merely shows a gap before it.
+  // Only client-side caching needs frequent heartbeats. Without it, they merely reveal earlier lost frames.
   const uint32_t rest_rounds = node_.rest_rounds();
   const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
   for (auto& [node, peer] : peers_) {
-    // A stream to a node out of reach does not rest, so that the node sees a gap and tells of its listeners again.
+    // A stream to an unreachable node is not quiesced, so that the node later sees a gap and sends its subscriptions
+    // again.
     if (may_rest && relay_.hop_for_notices(node).value == 0) peer.news_at = now;
     const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
     if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
     if (may_rest && relay_.hop_for_notices(node).value != 0) peer.heard_at = now;
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
     if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
-    // A node that is only busy keeps its listeners.
+    // A node that is silent but reachable is only busy, so its subscriptions are kept.
     if (relay_.hop_for_notices(node).value != 0) continue;
     audience_->forget(node);
     peer.heard_at = kNever - kNoticeSilence;
@@ -130,7 +131,7 @@ void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
     audience_->forget(from.node);
     peer.received = 0;
   }
-  if (number <= peer.received) return;  // a later one has taken a faster way
+  if (number <= peer.received) return;  // A later frame has already arrived over a faster route.
   const bool gap = std::exchange(peer.received, number) + 1 != number;
   peer.heard_at = loop_.now();
   if (std::exchange(peer.silent, false) || gap || restarted) {
@@ -159,7 +160,7 @@ void ClusterPubSub::take(NodeId from, Notice notice) {
         if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
       });
     case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));
-    case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // its sender has checked it
+    case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // The sender has validated the script.
     case Notice::Kind::kChanged: return take_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
     default: return deliver(std::move(notice));
@@ -169,7 +170,7 @@ void ClusterPubSub::take(NodeId from, Notice notice) {
 void ClusterPubSub::take_listeners(NodeId from, const Notice& notice) {
   if (notice.slot >= kTopics) return;
   const auto topic = static_cast<Topic>(notice.slot);
-  // It has not been told of the writes so far.
+  // A node that starts tracking keys has missed earlier invalidations, so invalidate everything there.
   if (topic == Topic::kChanges && audience_->count(topic, {}, from) == 0)
     tell(from, {.kind = Notice::Kind::kAllChanged});
   audience_->set(from, topic, notice.name, notice.number);
@@ -220,7 +221,7 @@ std::string ClusterPubSub::answer_to(const Notice& request) {
   }
 }
 
-// The question leaves at once, ahead of the commands that the connection sends next.
+// The request is sent at once, so that it arrives before the connection's next commands.
 void ClusterPubSub::ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done) {
   if (nodes.empty()) return done({});
   request.kind = Notice::Kind::kConfirm;

@@ -1,4 +1,4 @@
-// The way of a notice from the leader that has made it to the connections that listen.
+// Delivers a notice from the leader that has produced it to the subscribed connections.
 #include <array>
 #include <unordered_set>
 
@@ -17,7 +17,8 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kHomewardBytesMax = 64u << 20;
-constexpr size_t kChangedKeysMax = 1u << 20;  // of one write; further ones make another message
+// The limit for the changed keys in one invalidation. A larger write sends several.
+constexpr size_t kChangedKeysMax = 1u << 20;
 
 // This returns the keys in the order of their first notices, and whether any other key may have changed too.
 std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& notices) {
@@ -35,7 +36,8 @@ std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& noti
 }
 }  // namespace
 
-// The messages of one connection for one home keep their order, so their numbers rise at every node.
+// Gives a message a sender id and a sequence number. Messages of one connection through one home slot stay in order, so
+// every node sees their numbers rise.
 void ClusterPubSub::stamp(Notice& message, uint64_t session) {
   const uint64_t parts[] = {self().value, node_.identity.incarnation.value, session, home_slot(message)};
   message.sender = hash64({reinterpret_cast<const char*>(parts), sizeof parts}) | 1;
@@ -74,7 +76,8 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
 
 void ClusterPubSub::send_message(RangeId range, Notice message) {
   const RangeId home = ranges_.map().locate({{}, home_slot(message)}).value_or(range);
-  const bool was_sent_here = message.sender != 0;  // to the range that had the slot when it ran
+  // True: the message was already routed to this range, which had its home slot then.
+  const bool was_sent_here = message.sender != 0;
   if (home != range && !was_sent_here) {
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
     stamp(message, 0);
@@ -160,7 +163,8 @@ void ClusterPubSub::deliver(Notice notice) {
   switch (notice.kind) {
     case Notice::Kind::kMessage:
     case Notice::Kind::kShardMessage: {
-      // The event of a lent slot is told by the owner of its range, like the events of all its other slots.
+      // An event counts as local on the node that owns its range, even if the slot map advertises another node for that
+      // slot.
       const auto* span =
           notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
       const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
@@ -179,7 +183,7 @@ void ClusterPubSub::deliver(Notice notice) {
     case Notice::Kind::kRedirectedKeys:
     case Notice::Kind::kRedirectedAll:
     case Notice::Kind::kRedirectBroken: return listeners.post(std::move(notice));
-    default: return;  // of a later version
+    default: return;  // Ignore the kinds that a newer version has added.
   }
 }
 

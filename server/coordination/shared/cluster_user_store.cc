@@ -13,7 +13,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kLeaseTick = 100 * kMillisecond;
 constexpr Duration kStaleAfter = kSecond;
-constexpr Duration kLeaseKeptFor = 60 * kSecond;  // behind the last command
+constexpr Duration kLeaseKeptFor = 60 * kSecond;  // The lease is renewed for this long after the last command.
 }  // namespace
 
 ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub)
@@ -42,7 +42,7 @@ void ClusterUserStore::follow_directory() {
   loop_.run_later([this] { hub_.follow_users(); });
 }
 
-// Every node tries, and one changes the row.
+// Every node attempts this update, and only one of them changes the row.
 void ClusterUserStore::mend_databases() {
   if (std::exchange(mending_, true)) return;
   const auto done = [this](std::string_view reply) {

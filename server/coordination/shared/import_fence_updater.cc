@@ -14,7 +14,8 @@ uint64_t ImportFenceUpdater::import_for(const Replica& replica) const {
     return kUnconfirmedImport;
   const auto confirmed = confirmed_.find(replica.range());
   const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
-  // The row steps of a convergent replica bring no import. Their coordinator asks leased_import().
+  // An eventually consistent replica needs no confirmation, because the coordinator of each write checks
+  // leased_import().
   return import == 0 || is_confirmed || replica.convergent() ? import : kUnconfirmedImport;
 }
 

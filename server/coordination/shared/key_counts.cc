@@ -12,7 +12,7 @@
 namespace cairn::server {
 namespace {
 struct ReplicaCount {
-  uint64_t number = 0;  // SELECT takes it.
+  uint64_t number = 0;  // The keyspace's number for SELECT.
   uint64_t generation = 0, applied = 0;
   KeyCount count;
 
@@ -23,7 +23,8 @@ constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisec
 
 void KeyCounter::tick() {
   if (loop_.now() < next_look_) return;
-  next_look_ = loop_.now() + kLookEvery + ranges_.all().size() * kMillisecond;  // An idle node stays idle.
+  // The interval grows with the number of ranges, to keep an idle node's CPU use low.
+  next_look_ = loop_.now() + kLookEvery + ranges_.all().size() * kMillisecond;
   std::erase_if(countings_, [this](const auto& one) { return ranges_.find(one.first) == nullptr; });
   drop_inherited();
   for (const auto& [range, replica] : ranges_.all()) {
@@ -44,7 +45,8 @@ bool KeyCounter::has_counted(RangeId range, uint64_t generation) const {
   return counting != countings_.end() && counting->second.done && counting->second.generation == generation;
 }
 
-// The halves of a split have one inherited number together. So the ranges of a keyspace all change over at once.
+// After a split, only the sum of the inherited key counts is right. So all ranges of a keyspace switch to their own
+// counts together.
 void KeyCounter::drop_inherited() {
   std::set<KeyspaceId> uncounted;
   std::erase_if(ranges_.inherited_keys(), [&](const auto& entry) {
@@ -68,7 +70,8 @@ std::string KeyCounter::report() const {
     if (shape.generation > 1 && !inherits && !has_counted(range, shape.generation)) continue;
     storage::RowSum sum = inherits ? inherited->second.sum : replica->tablet().row_sum();
     if (replica->keyspace() == kCursorKeyspace) sum = {};
-    const uint64_t applied = inherits ? 0 : replica->applied().value;  // So the count of another replica comes first.
+    // An inherited count reports index 0, so that a real count from another replica wins.
+    const uint64_t applied = inherits ? 0 : replica->applied().value;
     for (const uint64_t part : {range.value, uint64_t{shape.number}, shape.generation, applied})
       put_varint(report, part);
     for (const auto keys : {sum.rows, sum.expiring}) put_varint(report, keys > 0 ? static_cast<uint64_t>(keys) : 0);
@@ -101,7 +104,8 @@ KeyCounts KeyCounter::sum(std::span<const std::string> reports) const {
         newest.contains(row.order.other)) {
       add(row.order.other);  // The replicas split before the system range records it.
     } else if (generation == 0 && !row.made_from.empty() && std::ranges::all_of(row.made_from, is_reported)) {
-      for (const auto& [parent, serial] : row.made_from) add(parent);  // They merge after it has recorded that.
+      // Replicas merge only after the system range has recorded the merge.
+      for (const auto& [parent, serial] : row.made_from) add(parent);
     } else if (generation != row.generation && std::max(generation, row.generation) > 1) {
       complete = false;
     }

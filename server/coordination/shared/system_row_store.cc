@@ -19,7 +19,8 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kSharedLease = kSecond;
-constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;  // on every clock
+// After this time the lease has expired on every node, even with clock drift.
+constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;
 constexpr Duration kAppliedLook = kMillisecond;
 constexpr Duration kFillPause = 50 * kMillisecond;
 constexpr int kConflictsMax = 100;
@@ -50,7 +51,8 @@ void SystemRowStore::follow_directory() {
     }
   }
   for (const auto& [id, known] : node_.directory.all_indexes()) {
-    for (const IndexRecord::Index& index : known.record.indexes) {  // The catalog lacks those that have failed.
+    // Use the record, because the catalog omits failed indexes.
+    for (const IndexRecord::Index& index : known.record.indexes) {
       choices.index_prefixes[{id, index.definition.name}] = index.definition.prefixes;
       for (const std::string& alias : index.aliases) choices.index_prefixes[{id, alias}] = index.definition.prefixes;
     }
@@ -97,11 +99,12 @@ Instant SystemRowStore::lease_end() const {
   return lease_end_ >= loop_.leases_void_until(kSharedLease) ? lease_end_ : 0;
 }
 
-// It asks again before the lease is over, so a busy node never waits.
+// Renews the lease when half of it has passed, so a busy node never waits for it.
 ClusterWideValues::Currency SystemRowStore::currency() {
   const Instant now = loop_.now(), end = lease_end();
   if (failed_) return now < end ? Currency::kCurrent : Currency::kUnknown;
-  // A leader of the system range may answer itself at once, which would replace the values under the caller.
+  // Renew in a separate task. On the leader of the system range the answer may be immediate, and would change values
+  // that the caller is using.
   if (now + kSharedLease / 2 >= end && !std::exchange(asking_, true)) loop_.run_later([this] { renew_lease(); });
   return now < end ? Currency::kCurrent : Currency::kAsking;
 }
@@ -140,7 +143,7 @@ void SystemRowStore::fill_vacancy(uint32_t number, ReplyDone done) {
   if (fillers.size() == 1) try_fill(number, loop_.now() + node_.options.wait_for_leader);
 }
 
-// The request may be granted twice, so it is repeated whatever has become of it.
+// The request is idempotent, so it is retried even if its outcome is unknown.
 void SystemRowStore::try_fill(uint32_t number, Instant deadline) {
   request({.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
     std::string answer = "+OK\r\n";
@@ -188,7 +191,7 @@ void SystemRowStore::request(const Request& request, ReplyDone done) {
   range_router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
 }
 
-// The change is committed.
+// After a committed change, calls `done` once no node can still use the old values.
 void SystemRowStore::spread(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };

@@ -11,7 +11,8 @@ namespace cairn::server {
 namespace {
 
 constexpr Duration kAskForStepsAgainAfter = 5 * kMillisecond;
-constexpr uint32_t kTraceRoundsMin = 4;  // Between distant nodes these take longer than kSettleMax.
+// At least this many collection rounds are allowed, even if distant nodes make them exceed kSettleMax.
+constexpr uint32_t kTraceRoundsMin = 4;
 
 void write_step(const MergedStep& step, RespWriter& out) {
   const ReplicaReport::Event& event = *step.event;

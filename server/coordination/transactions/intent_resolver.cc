@@ -10,7 +10,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr Duration kForgetAfter = 10 * kMillisecond;  // one step takes the decisions of that time
+// Finished transactions are collected for this long, and one request then deletes their decision records.
+constexpr Duration kForgetAfter = 10 * kMillisecond;
 }  // namespace
 
 void IntentResolver::commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
@@ -60,7 +61,8 @@ void IntentResolver::tick() {
   for (Replica* replica : ranges_.attended()) {
     TransactionParticipant* participant = replica->participant();
     if (participant == nullptr) continue;
-    // A slow node keeps its locks for many slow round trips, and takes new ones as soon as they end.
+    // Drop the locks of a slow coordinator that blocks others. It would hold them for many slow round trips, and then
+    // take new ones at once.
     for (const auto& [node, ailment] : node_.network.ill_nodes()) {
       if (ailment == Ailment::kSlow && node != node_.identity.node && participant->holds_up_others(node))
         participant->drop_origin(node);
@@ -70,7 +72,7 @@ void IntentResolver::tick() {
   }
   for (const auto& [keyspace, item] : overdue) {
     const TransactionStepSender sender(router_, keyspace, node_.gate(keyspace));
-    // The anchor asks itself too, for its decision may not be committed yet.
+    // Even the anchor (the range with the decision record) has to ask, because its decision may not be committed yet.
     const auto told = [this, sender, item = item](std::string_view reply) {
       if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
       if (item.decided || (reply != kCommitted && reply != kAborted)) return;

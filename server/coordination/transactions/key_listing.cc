@@ -2,7 +2,8 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kListedRowOverhead = 64;  // Names are short, so the memory around them counts.
+// The memory per listed key besides its name. It matters, because names are short.
+constexpr uint64_t kListedRowOverhead = 64;
 }  // namespace
 
 const RowAnswer::Page* KeyListing::find(std::string_view pattern, std::string_view position) const {

@@ -19,16 +19,17 @@ namespace {
 
 using Evaluated = TransactionEvaluator::Result;
 
-// A range that is silent for so long has no leader. Meanwhile the keys of other ranges are let go.
+// A range that is silent for this long is assumed to have no leader, and the locks in the other ranges are released.
 constexpr Duration kSilenceMax = 1500 * kMillisecond;
-constexpr Duration kFirstSilenceMax = 100 * kMillisecond;  // of a first attempt, which waits for no key
+// The same limit for a first attempt, which never waits for a lock.
+constexpr Duration kFirstSilenceMax = 100 * kMillisecond;
 constexpr Duration kAskAnchorFor = 500 * kMillisecond;
-// A script may make names of the time, and such keys are new each time that it runs again. So after this many
-// evaluations a key that does not exist no longer moves the time.
+// A script may derive key names from the time, and would then ask for new keys in every run. So after this many
+// evaluations, locking a key that does not exist no longer advances the script's time.
 constexpr uint32_t kEvaluationsTimedByAbsentKeys = 3;
 constexpr size_t kKeysInTurnMax = 1000;
-// A short script also seems long when the loop has lost its processor for a moment. If its group fell apart for that,
-// all who want the hot key would wait for as many commits as the group has members.
+// A short script may exceed its time just because the thread was preempted, so a group tolerates a few overruns.
+// Splitting it would make every command on the hot key wait for one commit per member.
 constexpr uint32_t kOverrunsOfGroupMax = 3;
 constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
@@ -81,7 +82,7 @@ void TransactionAttempt::start(KeyNames further_keys) {
 
 void TransactionAttempt::abandon() {
   owner_ = {};
-  evaluation_->cancel();  // The node would else wait for a script that may never end.
+  evaluation_->cancel();  // Otherwise shutdown would wait for a script that may never end.
 }
 
 // ---- locks and rows ----
@@ -93,7 +94,8 @@ void TransactionAttempt::want_first_keys() {
   if (!ends_at_limit()) go_on_later(&TransactionAttempt::want_first_keys);
 }
 
-// It waits only for a range above all those that it holds. So no two transactions wait for each other.
+// Locks and reads the missing keys. To avoid deadlocks, it waits only for a range that sorts after all those in which
+// it holds locks.
 void TransactionAttempt::gather() {
   if (ends_at_limit()) return;
   if (unplaced_.empty()) {
@@ -142,7 +144,8 @@ void TransactionAttempt::place(Key& key) {
   shares_[key.share].lacking.push_back(&key);
 }
 
-// False: a script lists the keys of a range that is not locked wholly. The next attempt locks it in its turn.
+// False: a script lists the keys of a range that is not locked as a whole. The next attempt locks it, in the proper
+// order.
 bool TransactionAttempt::place_listing() {
   const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
   if (!wanted) return true;
@@ -160,7 +163,7 @@ size_t TransactionAttempt::try_share(size_t share) {
   return key_count;
 }
 
-// The step is about the first `key_count` keys that the share lacks something of.
+// Requests locks and rows for the first `key_count` keys of this range that are still incomplete.
 void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t key_count) {
   CAIRN_ASSERT_MSG(!preparing_, "a lock is asked for after the first intent");
   RangeShare& asked = shares_[share];
@@ -193,7 +196,7 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
   asked.asked = kNever;
   auto answer = RowAnswer::decode(reply);
   if (!answer) return note_trouble(reply);
-  // Two shares have met in one range, which has merged.
+  // The same lock token for two ranges means that they have merged.
   const auto has_token = [&](const RangeShare& other) { return &other != &asked && other.token == answer->token; };
   if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) note_trouble(kLocksLost);
   asked.token = answer->token;
@@ -219,8 +222,8 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
 
 // ---- the evaluation ----
 
-// False: the run is going to wait for rows one by one, so the first rows of all its keys are fetched before, in one
-// trip. A group only guesses, for then each trip serves all its members.
+// False: the run is going to pause for each missing row, so the first rows of all its keys are fetched beforehand in
+// one round trip. A group never pauses but guesses and runs again, so that each round trip serves all its members.
 bool TransactionAttempt::begin_run() {
   const bool waits = plan_.runs_scripts && !plan_.is_group && !shares_.empty() && loop_.coroutines() != nullptr &&
                      evaluations_ >= evaluation().facts().options.guessing_runs;
@@ -274,7 +277,7 @@ void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, Scri
          : loop_.run_long_command(std::move(work), std::move(done));
 }
 
-// Messages and SCRIPT KILL pass through a leader. No client has this key.
+// Locks a dummy key, so that a transaction without keys has a leader too. Messages and SCRIPT KILL need one.
 void TransactionAttempt::take_any_range() {
   evaluation().rows().want(plan_.id);
   gather();
@@ -291,7 +294,7 @@ void TransactionAttempt::evaluated(Evaluated result) {
     return part.effects.bytes().size() + part.notices.size();
   };
   const auto largest = std::ranges::max_element(parts, {}, size);
-  if (largest != parts.end()) largest->notices += messages;  // they leave before the reply
+  if (largest != parts.end()) largest->notices += messages;  // This way the messages are sent before the reply.
   if (largest == parts.end() || size(*largest) == 0) return confirm();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
@@ -299,13 +302,14 @@ void TransactionAttempt::evaluated(Evaluated result) {
   };
   if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
   if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);
-  anchor_ = static_cast<size_t>(largest - parts.begin());  // its effects enter the log only once
+  // The range with the most effects records the decision, because its effects are then logged only once.
+  anchor_ = static_cast<size_t>(largest - parts.begin());
   prepare();
 }
 
 // ---- the end ----
 
-// All locks were held at one moment, if each leader still has its own.
+// Releases the locks. If every leader confirms that it still had them, they were all held at one moment.
 void TransactionAttempt::confirm() {
   begin_round(&TransactionAttempt::commit);
   send_to_shares(&TransactionAttempt::release_share);
@@ -320,7 +324,7 @@ size_t TransactionAttempt::release_share(size_t share) {
   return released.keys.size();
 }
 
-// Returns the StepWords, as far as they say something.
+// Returns the optional arguments of a step (StepWord), without the trailing ones that are unset.
 std::vector<std::string> TransactionAttempt::step_words() {
   const indexing::Catalog* indexes = evaluation().facts().indexes.get();
   const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
@@ -335,7 +339,7 @@ std::vector<std::string> TransactionAttempt::step_words() {
   return words;
 }
 
-// A range that was only read gets an intent too. Followers and scans see no other locks.
+// Even a range that was only read gets a replicated intent, because followers and scans do not see in-memory locks.
 void TransactionAttempt::prepare() {
   CAIRN_ASSERT(!preparing_ && !over_);
   preparing_ = true;
@@ -379,9 +383,9 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
                std::move(done));
 }
 
-// Forwarding has asked what became of a lost step. Where nobody could tell, the anchor may still have its decision.
-// Its absence proves nothing to the origin, for the anchor forgets a decision that every range has followed.
-// Its presence proves only that a majority has it. So it is no success where all copies are demanded.
+// Handles the reply to the commit step. If its outcome is unknown, the anchor range may still have the decision record.
+// A missing record proves nothing, because it is deleted once all ranges have committed. A present one proves only a
+// majority, which is not enough if the client demands all replicas.
 void TransactionAttempt::decided(std::string_view reply) {
   if (reply == kStepDone) return commit();
   const Outcome outcome = outcome_of(reply);
@@ -427,7 +431,8 @@ void TransactionAttempt::let_go() {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
     const std::string body = preparing_ ? resolution(false) : "";
-    // The answer comes before that leader gives its locks to the next attempt.
+    // The reply shows whether SCRIPT KILL has hit the script. It arrives before that leader grants locks to the next
+    // attempt.
     ReplyDone note_kill;
     if (plan_.killed)
       note_kill = [killed = plan_.killed](std::string_view reply) { *killed |= reply == kScriptKilled; };
@@ -448,8 +453,8 @@ void TransactionAttempt::end(End how, std::string_view error) {
   free_rows();
 }
 
-// It may have millions of rows to free, and a paused script with its memory. The evaluation does not come back from
-// that.
+// Frees a large evaluation in the background, since it may have millions of rows and a paused script. The evaluation
+// cannot be used afterwards.
 void TransactionAttempt::free_rows() {
   if (lent_) return;
   const TransactionReadCache& rows = evaluation().rows();
@@ -540,7 +545,7 @@ void TransactionAttempt::tick() {
   if (now >= renew_at_) renew();
 }
 
-// It renews its locks, and its place in the queue where it waits for further ones.
+// Renews the leases of the transaction's locks, and its position in the queues for further locks.
 void TransactionAttempt::renew() {
   renew_at_ = loop_.now() + kLockRenewal;
   const bool may_wait = !trouble_ && loop_.now() < began_ + kAttemptsFor;

@@ -24,15 +24,17 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kGroupMax = 128;
-constexpr size_t kBytesInGroupMax = 128U << 10;       // of one command
-constexpr size_t kClaimsMax = 128;                    // of one command
-constexpr size_t kFewKeysMax = 32;                    // of one command
-constexpr Duration kFollowsFor = 100 * kMillisecond;  // then the leaders keep the order
-constexpr uint32_t kCollisionsMax = 8;                // then it locks whole ranges
+constexpr size_t kBytesInGroupMax = 128U << 10;  // A larger command does not join a group.
+constexpr size_t kClaimsMax = 128;               // The most keys that one command claims for its group.
+constexpr size_t kFewKeysMax = 32;               // A command with more keys counts as having many.
+// A command waits this long behind a local group. After that, the leaders' lock queues order them.
+constexpr Duration kFollowsFor = 100 * kMillisecond;
+constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
 constexpr Duration kPauseMax = 20 * kMillisecond;
 // One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
 constexpr uint32_t kRangesListedSinglyMax = 2;
-constexpr size_t kListingScriptsMax = 1000;  // Then the node learns them anew.
+// The node remembers this many scripts that list keys, and then starts over.
+constexpr size_t kListingScriptsMax = 1000;
 
 constexpr std::string_view kNeverLocked =
     "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
@@ -52,7 +54,7 @@ bool has_many_keys(const OwnedCommand& command) {
   return count > kFewKeysMax;
 }
 
-// It looks at no text of a string.
+// Whether the command never reads a string's value, so that values need not be fetched.
 bool needs_no_text(const CommandSpec& spec) {
   static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
   return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
@@ -62,7 +64,7 @@ std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_v
   return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
 }
 
-// None: the members are not just one script.
+// Identifies the script if the group consists of a single script call.
 std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Member>& members) {
   const CommandSpec& spec = *members.front().command.spec();
   if (members.size() > 1 || is_exec(spec) || (spec.flags & kRunsScripts) == 0) return std::nullopt;
@@ -70,7 +72,8 @@ std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Memb
   return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::identity);
 }
 
-// A group has one set of marks and one consistency. A traced command runs alone, so that its steps are its own.
+// Whether the command may share a transaction with others. It may not if it has watches or its own consistency, because
+// those would apply to the whole group, or if it is traced.
 bool fits_into_group(const TransactionCoordinator::Member& member) {
   std::vector<std::string_view> argv;
   return !member.alone && member.command.size() <= kBytesInGroupMax && marks_of(member.command, argv).empty() &&
@@ -91,7 +94,8 @@ bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply)
   return false;
 }
 
-// MGET and EXISTS need no locks if this node leads all their ranges, for nothing happens between their keys.
+// MGET and EXISTS need no locks if this node leads all their ranges, because no other command can run between their
+// reads.
 bool TransactionCoordinator::read_at_once(const CommandCall& call, RespWriter& reply) {
   if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
   const Argv keys = call.argv.subspan(1);
@@ -192,7 +196,8 @@ void TransactionCoordinator::run(std::vector<Member> members) {
   }
   if (leading != nullptr) {
     member.held_up = loop_.now();
-    // Later commands are likely to share one of so many keys. If they started alone, they would collide with this one.
+    // Claim the keys of a command with many of them, so that later commands on those keys join this group and do not
+    // conflict with it.
     if (has_many_keys(member.command)) claim_keys(*leading, member.command);
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
@@ -224,8 +229,8 @@ void TransactionCoordinator::release_followers(Group& group) {
   const auto rest = followers.begin() + static_cast<ptrdiff_t>(std::min(followers.size(), kGroupMax));
   Group& next = add_group({std::make_move_iterator(followers.begin()), std::make_move_iterator(rest)}, true);
   next.followers.assign(std::make_move_iterator(rest), std::make_move_iterator(followers.end()));
-  // Other nodes probably want the hot key too, so the group waits in line for it at once. That takes a round trip for
-  // each range. Commands with many keys overlap by chance instead, and first try all their ranges together.
+  // Other nodes probably want the same hot key, so the next group queues for its locks at once, at one round trip per
+  // range. Commands with many keys overlap only by chance, and first try all their ranges in parallel.
   next.in_order = !has_many_keys(next.members.front().command);
   start_later(next, 0);
 }
@@ -234,8 +239,8 @@ void TransactionCoordinator::release_followers(Group& group) {
 
 bool TransactionCoordinator::is_wanted(const Member& member) const {
   const ReplyTarget& target = member.command.target();
-  // A client that has closed its side may have given up, and may write some of the keys anew. So its transaction waits
-  // neither for a leader nor for the keys of others. It does wait for distant nodes.
+  // A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
+  // waiting for a leader or for locks, though it still waits for slow replies.
   const Forwarding& forwarding = router_.forwarding();
   const Instant waits_since = forwarding.last_leader_search() >= member.began ? member.began : member.held_up;
   const bool given_up =
@@ -313,7 +318,8 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
   const OwnedCommand& command = group.members.front().command;
   if (command.target().id != group.members.back().command.target().id) return plan;
   plan.writer = command.target().id;
-  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);  // its invalidations come with its reply
+  // A tracking client must get its invalidations together with the reply.
+  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);
   std::vector<std::string_view> argv;
   for (Decoder in(marks_of(command, argv)); !in.at_end();) {
     const std::string_view key = in.bytes();
@@ -335,7 +341,8 @@ TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace
   facts.keyspace.number = record.number;
   facts.keyspace.feed = node_.directory.feed(keyspace);
   facts.indexes = node_.directory.indexes(keyspace).catalog;
-  // So a script learns in its own words that a key is not its own. The leaders refuse such a key in any case.
+  // This gives a script a proper error for a key that a prefix rule assigns to another keyspace. The leaders refuse
+  // such a key in any case.
   for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
     if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
   }
@@ -344,7 +351,7 @@ TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace
 
 void TransactionCoordinator::ended(uint64_t number, End how) {
   const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
-  // A WATCH that has deleted an expired key would take that for a change.
+  // Repeat a WATCH that has deleted an expired key, or its own deletion would count as a change.
   if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
     how = End::kAgain;
   const bool again = how == End::kAgain || how == End::kCollision || how == End::kLists || how == End::kWrites;
@@ -396,7 +403,8 @@ void TransactionCoordinator::try_again(Group& group, End how) {
   group.collisions += how == End::kCollision ? 1 : 0;
   // An attempt that has locked all ranges can lack one only if the ranges have changed.
   if (how == End::kLists && group.listings++ > kRangesListedSinglyMax) how = End::kAgain;
-  // After a first conflict it waits in line. Further ones come from ranges that drain, or have just changed.
+  // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
+  // have just changed, so it backs off.
   const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
   start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
 }

@@ -20,11 +20,12 @@ namespace cairn::server {
 namespace {
 
 constexpr size_t kBudgetsOfGroup = 4;
-constexpr size_t kCostOfKeyHere = 4;  // A key costs an origin about so many times as much as it costs a leader.
+// A key costs the coordinator about this many times as much work as it costs a leader.
+constexpr size_t kCostOfKeyHere = 4;
 constexpr Duration kScriptTimeHere = 2 * kMillisecond;
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about so many units between two calls of script_may_go_on().
 
-// Of a keyspace notification.
+// Returns the key that a keyspace notification is about.
 std::string_view key_of_event(const Notice& event) {
   const std::string_view channel = event.name;
   return channel.starts_with("__keyspace@") ? channel.substr(channel.find(':') + 1) : event.data;
@@ -69,7 +70,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
   if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
 }
 
-// The published terms of a document come with its lock.
+// Returns the limit for the effects in one range.
 RowView::Effects TransactionEvaluator::part_max() const { return shared_entry_max(*this); }
 
 std::vector<std::string_view> TransactionEvaluator::named_keys() const {
@@ -119,7 +120,7 @@ TransactionEvaluator::Result TransactionEvaluator::run(Time time, const Loop* lo
   return result_;
 }
 
-// Without a budget every evaluator gives up at once.
+// Resumes a paused script without a work budget, which makes it unwind at once.
 void TransactionEvaluator::end_paused_run() {
   cancel();
   if (!coroutine_) return;
@@ -142,7 +143,8 @@ bool TransactionEvaluator::await_missed() {
   return true;
 }
 
-// The attempt fetches all that is missed, and may lock further keys for that. A budget that is exceeded stays so.
+// Pauses the script while the attempt locks and fetches the missing rows. False: the run cannot pause, or has been
+// ended.
 bool TransactionEvaluator::await_fetch() {
   if (!coroutine_ || cancelled_ || outdated_ || work.exceeded()) return false;
   pause(Result::kNeedsRows);
@@ -165,7 +167,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
   return result;
 }
 
-// It ends at a command that is refused, whose effects cannot be taken back here.
+// Stops at a refused command, because this evaluator cannot roll back that command's effects.
 TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   own_.emplace(UINT64_MAX);
   random_.emplace(facts_.seed);
@@ -196,7 +198,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     if (index_updater_) index_updater_->forget();
     end_command();
     if (cancelled_) return Result::kTooLong;
-    if (is_void()) continue;  // the later ones name their keys too
+    if (is_void()) continue;  // Run the later commands anyway, to learn which keys they need.
     if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
     if (status != EvalStatus::kRefused) continue;
     refusals_[i] = refusal;
@@ -205,7 +207,8 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   return is_void() ? Result::kNeedsRows : Result::kDone;
 }
 
-// A unique value may become free, so a token keeps the refusal like any other reply. Its row is the only effect.
+// Stores a UNIQUE violation as the reply of the idempotency token, because a retry could otherwise succeed later. The
+// token's row is the only effect.
 void TransactionEvaluator::remember_refusal(size_t command) {
   std::vector<std::string_view> argv;
   const CommandCall call = commands_[command].call(argv);
@@ -217,8 +220,9 @@ void TransactionEvaluator::remember_refusal(size_t command) {
   (void)remember({*this, reply, call.place.keyspace, sharding::key_slot(token->key)}, *token, 0);
 }
 
-// An event leaves from the range of its key, in order with the other events of that key. But a subscriber can pair the
-// two names of a RENAME only by the order of its events. So then all events leave together, as messages do.
+// Divides effects and events among the ranges. An event is normally sent by the range of its key, in order with that
+// key's other events. But subscribers pair the two events of a RENAME by their order, so then all events are sent
+// together.
 void TransactionEvaluator::share_out() {
   CAIRN_ASSERT_MSG(!is_void(), "a run that has guessed would give effects");
   messages_.clear();
@@ -235,7 +239,8 @@ void TransactionEvaluator::share_out() {
       script_calls_.push_back(std::move(notice.data));
       continue;
     }
-    if (notice.kind == Notice::Kind::kFeedEvent) {  // It enters the queue of its key's range, also for a RENAME.
+    // A feed event always goes to the range of its key, even for a RENAME.
+    if (notice.kind == Notice::Kind::kFeedEvent) {
       notice.encode(parts_.at(rows_.want(notice.name).share).notices);
       continue;
     }
@@ -266,7 +271,7 @@ RowResult TransactionEvaluator::get(std::string_view row_key) {
 RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
   uint64_t batch = 0;
   return PendingRows(own_->sorted(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
-    // A page that misses something has visited no row. If it has visited one, the miss is that of the visitor.
+    // If the page itself is missing, no row was visited. Otherwise the visitor has missed some other row.
     for (;;) {
       end = {};
       bool visited = false;
@@ -280,7 +285,8 @@ RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit
   });
 }
 
-// A run that has guessed may be in a branch that the real run never takes. So it locks no range.
+// A run that has guessed missing rows may be in a branch that the real run never takes, so it does not lock a range for
+// a listing.
 RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::string_view pattern,
                                             const RowVisit& visit, PageEnd& end) {
   const RowAnswer::Page* fetched = nullptr;
@@ -303,7 +309,7 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
   });
 }
 
-// Whether a range has marks comes with the lock of the key, so this look may have to wait like any other.
+// Whether a range stores mark rows is known only once the key is locked, so this may have to wait like a read.
 bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
   const TransactionReadCache::Key* key = const_cast<TransactionEvaluator*>(this)->key_of(key_prefix);
@@ -356,7 +362,7 @@ RowView::Moment TransactionEvaluator::watch(std::string_view key_prefix) {
   return key != nullptr ? key->moment : Moment();
 }
 
-// The script may still refuse the key, so it is not wanted yet.
+// Only records the key. It is not locked yet, because the script may still reject it.
 bool TransactionEvaluator::use_key(std::string_view key) {
   if (coroutine_) used_keys_.emplace_back(key);
   return true;
@@ -368,8 +374,8 @@ void TransactionEvaluator::await_used_keys() {
   (void)await_missed();
 }
 
-// A run in a coroutine need not begin again when its time on the loop is up. It goes on in the background, until it
-// misses the next row.
+// A script in a coroutine need not restart when its time on the event loop is up. It continues on a background thread
+// until it needs another row.
 bool TransactionEvaluator::script_may_go_on() {
   guessing_.run.guesses += rows_.misses() > 0 ? 1 : 0;
   if (cancelled_ || outdated_ || guessing_.is_spent(rows_.misses(), rows_.keys().size(), kTransactionKeysMax))

@@ -14,10 +14,11 @@ namespace cairn::server {
 namespace {
 
 constexpr uint64_t kUnbounded = ~uint64_t{0};
-// A leader reads so much for one request, on its loop.
+// The limits for one request, which the leader serves on its event loop.
 constexpr size_t kRowsAtOnce = 2048, kPagesAtOnce = 64;
 constexpr uint64_t kPageRows = 8192, kPageBytes = 1U << 20;
-// Each trip repeats the evaluation. Once that costs more than some bytes, it brings twice as many bytes of the key.
+// Each round trip repeats the evaluation. Once that costs more than reading ahead would, each trip fetches twice as
+// many bytes of the key.
 constexpr uint64_t kBytesOfLook = 256, kReadAheadFrom = 16U << 10, kReadAheadMax = 256U << 20;
 constexpr uint64_t kFirstPageBytes = 16U << 10, kAllFirstPagesBytes = 32U << 20;
 
@@ -29,7 +30,7 @@ bool is_row(const Key& key, std::string_view row_key, char kind) {
   return row_key.size() == key.prefix.size() + 1 && row_key.back() == kind;
 }
 
-// Requires that the meta row is known.
+// Whether the key's meta row proves that this row does not exist. Requires: the meta row is known.
 bool has_none(const Key& key, std::string_view row_key) {
   const std::string_view version = version_prefix_of(row_key);
   return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
@@ -64,7 +65,7 @@ void scan(const PageRows& rows, const storage::RowPage& page, See see) {
   }
 }
 
-// A walk whose pages at least double needs few trips by itself. Reading ahead would fetch its rows a second time.
+// A scan whose pages at least double in size needs few round trips anyway. Reading ahead would fetch its rows twice.
 bool only_continues_growing_walk(const Key& key) {
   if (!key.wanted_rows.empty() || key.wanted_pages.size() != 1) return false;
   const storage::RowPage& next = key.wanted_pages.begin()->second.whole;
@@ -106,7 +107,7 @@ bool TransactionReadCache::lacks_something(const Key& key) const {
   return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || reads_ahead(key));
 }
 
-// Of two pages with the same next piece only the first is kept. The evaluation then misses the other one again.
+// If two pages need the same request next, only the first is kept. The next evaluation asks for the other again.
 void TransactionReadCache::want_page(Key& key, WantedPage page) const {
   std::string piece = encode_page(bounded(page.rest));
   key.wanted_pages.try_emplace(std::move(piece), std::move(page));
@@ -124,7 +125,7 @@ Key& TransactionReadCache::want(std::string_view name) {
   return key;
 }
 
-// No prefix of a key begins with that of another one.
+// Finds the key that a row belongs to. That is unambiguous, because no encoded key is a prefix of another.
 Key* TransactionReadCache::find(std::string_view row_key) {
   auto at = keys_.upper_bound(row_key);
   return at != keys_.begin() && row_key.starts_with((--at)->first) ? &at->second : nullptr;
@@ -149,12 +150,13 @@ void TransactionReadCache::begin_evaluation() {
 
 RowResult TransactionReadCache::get(std::string_view row_key) {
   Key* key = key_of(row_key);
-  // Index rows come with the lock, for no meta row tells of them.
+  // Index rows are requested together with the lock, because the meta row does not say whether they exist.
   if (key != nullptr && !key->has_meta && sharding::is_index_row(row_key)) key->wanted_rows.emplace(row_key);
   if (key == nullptr || !key->has_meta) return {};
   if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
   if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
-  if (has_none(*key, row_key) && !sharding::is_token_row(row_key)) return {};  // no meta row tells of tokens
+  // The meta row says nothing about idempotency tokens.
+  if (has_none(*key, row_key) && !sharding::is_token_row(row_key)) return {};
   if (key->all.end.complete) {
     const auto row = first_from(key->all.rows, row_key);
     return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};
@@ -210,7 +212,7 @@ std::vector<Key*> TransactionReadCache::take_missed() {
   return std::exchange(missed_, {});
 }
 
-// A string in chunks is too long to be read on a guess.
+// Requests the first page of each key in advance. Chunked strings are too large to be read speculatively.
 bool TransactionReadCache::want_first_pages() {
   std::vector<Key*> unread;
   for (auto& [prefix, key] : keys_) {
@@ -294,8 +296,8 @@ void TransactionReadCache::take_page(const storage::RowPage& asked, RowAnswer::P
     return;
   }
   auto& [whole, rest, rows] = wanted.mapped();
-  // A leader also ends a page early where rows are deleted but not committed. Only a reader of all rows cannot go on
-  // from there by itself.
+  // A leader also ends a page early at uncommitted deletions. A paging reader continues from there, but one that wants
+  // all rows at once needs the rest to be fetched.
   const bool unbounded = whole.rows_max == kUnbounded && whole.bytes_max == kUnbounded;
   const bool cut_short = !page.end.complete && !rest.full(page.rows.size(), bytes) &&
                          (unbounded || 2 * page.rows.size() >= page_rows_ || 2 * bytes >= kPageBytes);

@@ -1,4 +1,5 @@
-// When replicas compare their rows, and when one is filled. anti_entropy_session.cc has one comparison.
+// Schedules the comparisons between replicas, and decides when a new replica has all data (is filled). The comparison
+// itself is in anti_entropy_session.cc.
 #include "server/ranges/convergent/anti_entropy.h"
 
 #include <algorithm>
@@ -11,10 +12,12 @@ namespace {
 using consensus::ReplicaSet;
 
 constexpr size_t kSessionsMax = 4;
-constexpr Duration kSecondLook = 2 * kSecond;  // a write that was on its way has arrived by then
+// A difference is checked again after this time, by which a write in flight has arrived.
+constexpr Duration kSecondLook = 2 * kSecond;
 constexpr Duration kQuietLook = 10 * kSecond;
 constexpr Duration kFillRoundPause = 100 * kMillisecond;
-constexpr Duration kWaitsForAll = 10 * kSecond;  // that answer, where a majority of the replicas is enough
+// A new replica waits this long for all others, even if a majority would be enough.
+constexpr Duration kWaitsForAll = 10 * kSecond;
 }  // namespace
 
 bool AntiEntropy::has_copied(RangeId range, uint64_t epoch) const {
@@ -67,7 +70,7 @@ void AntiEntropy::attend(ConvergentRange& range) {
   const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
   const bool fills = copies || !range.copy->filled();
   if (fills && has_fetched_enough(range, known)) return conclude(range, known);
-  // One after another: the second replica then differs in few leaves.
+  // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
   for (const NodeId node : range.replicas.present) {
@@ -103,8 +106,8 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
         });
 }
 
-// Every majority of the present replicas must meet those that it has fetched from. Where a minority takes writes
-// too, it needs them all.
+// A new replica has all acknowledged writes once its sources overlap every majority of the current replicas. If the
+// keyspace accepts writes on a minority, it has to fetch from all of them.
 bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& known) const {
   if (CAIRN_PLANTED("filled-at-once")) return true;
   const ReplicaSet& replicas = range.replicas;

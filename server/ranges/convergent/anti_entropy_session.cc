@@ -1,4 +1,4 @@
-// One comparison with another replica: roots, branches, leaves, and then the rows.
+// Compares the Merkle tree with that of another replica: roots, branches and leaves. Then fetches the rows that differ.
 #include <algorithm>
 #include <bit>
 
@@ -11,8 +11,10 @@ namespace cairn::server {
 namespace {
 using Tree = consensus::MerkleTree;
 
-constexpr size_t kGapFetched = 8;  // equal leaves between two that differ: one request is cheaper than two
-constexpr int kPageTries = 4;      // a purge refuses the pages that were read before it
+// Up to this many equal leaves between two differing ones are fetched too, to save a request.
+constexpr size_t kGapFetched = 8;
+// A page is retried, because it is rejected if a tombstone purge has happened since it was read.
+constexpr int kPageTries = 4;
 
 template <class Visit>
 void for_each_leaf(uint64_t branches, Visit visit) {
@@ -22,7 +24,8 @@ void for_each_leaf(uint64_t branches, Visit visit) {
 }
 }  // namespace
 
-// During a move it answers only once its log has the order: from then on it refuses writes that miss the new replicas.
+// During a move, a replica serves as a source only once it has applied the move's descriptor. From then on it refuses
+// writes that bypass the new replicas.
 void AntiEntropy::serve(ConvergentRange& range, const Note& request, const Source& source) {
   ConvergentReplica& copy = *range.copy;
   const bool fenced = source.epoch % 2 == 1 || 2 * copy.descriptor_serial() >= source.epoch;

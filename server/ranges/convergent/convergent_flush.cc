@@ -57,7 +57,8 @@ void ConvergentFlush::delete_page(const KeyRows& rows, std::string next) {
   all->end(true);
 }
 
-// The deletions of a restore travel as its other writes do, so the coordinator checks their fence.
+// A restore's deletions are wrapped like its other writes, so that the coordinator checks that the restore still owns
+// the keyspace.
 void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
   const CommandSpec& spec = *find_command("DEL");
   const std::array<std::string_view, 2> deletion{spec.name, key};
@@ -70,7 +71,7 @@ void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
   coordinator_.start({&carrier, fenced, {}, 2, command_.target()}, range_, std::move(done));
 }
 
-// A move lets some steps fail. To begin again does no harm.
+// Steps may fail while the range moves. The flush is idempotent, so it starts again until its deadline.
 void ConvergentFlush::end(bool ok) {
   constexpr Duration kPause = 20 * kMillisecond;
   if (!ok && loop_.now() < deadline_)

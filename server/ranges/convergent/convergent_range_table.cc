@@ -56,7 +56,7 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
 
 // ---- ranges ----
 
-// After a restart the rows of the system range may be older than the order that the replica has in its own log.
+// Uses the newer of two descriptors. After a restart, the directory may be older than the replica's own log.
 void ConvergentRangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
   const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
   const sharding::RangeDescriptor* newest =
@@ -145,7 +145,7 @@ bool ConvergentRangeTable::same_site(NodeId a, NodeId b) const {
   return a == b || (first != nodes.end() && second != nodes.end() && first->second.zone == second->second.zone);
 }
 
-// A read of all replicas misses nothing, however few they are. A write needs the disks that were demanded.
+// If fewer than `count` replicas exist, a read is satisfied by all of them. A write still needs the demanded number.
 Quorum ConvergentRangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const {
   std::function<bool(NodeId)> near;
   if (range.has_sites() && !CAIRN_PLANTED("site-waits-for-others"))
@@ -191,7 +191,7 @@ std::vector<NodeId> ConvergentRangeTable::stand_ins(const ConvergentRange& range
   return nodes;
 }
 
-// A site that is silent as a whole may be cut off, and goes on taking writes.
+// A site that is entirely silent is not written off, because it may be partitioned and still accept writes.
 bool ConvergentRangeTable::is_written_off(const ConvergentRange& range, NodeId node) const {
   const auto& nodes = node_.directory.nodes();
   const auto record = nodes.find(node);
@@ -212,15 +212,17 @@ bool ConvergentRangeTable::takes_commands(NodeId node) const {
   return exchange_.reaches(node) && !node_.leaving.closing(node);
 }
 
-// All nodes of a site that reach the same nodes choose the same one, and each range another.
+// Chooses the node that coordinates the range's commands. Nodes of one site with the same connectivity agree on it, and
+// the ranges are spread over the nodes.
 NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
-  if (range.copy && range.copy->about_to_begin()) return {};  // Another site may be lost with the command.
+  // Wait for the local replica to start. Another site could fail and lose the command.
+  if (range.copy && range.copy->about_to_begin()) return {};
   const NodeId self = exchange_.self();
   const std::vector<NodeId>& present = range.replicas.present;
   const Quorum::Nodes heard = reached(range);
   Quorum::Nodes well = 0;
   for (const NodeId node : range.replicas.all) {
-    // If all disks are slow, no node is well, and the other ranks decide as usual.
+    // If all disks are slow, all nodes count as unhealthy, and the other criteria decide.
     const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
                       node_.is_slow(self, node) || node_.network.doubts(node) ||
                       node_.network.keeps_disappearing(node) ||
@@ -235,7 +237,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
-    Quorum::Nodes lost = 0, late = 0;  // The origin may have worse links to the replicas than this node.
+    Quorum::Nodes lost = 0, late = 0;  // The candidate may have worse links to the replicas than this node.
     for (const NodeId other : range.replicas.all) {
       const Ailment link = node_.network.of(node, other);
       if (link != Ailment::kNone) (link == Ailment::kBroken ? lost : late) |= bit_of(range.replicas, other);
@@ -251,7 +253,8 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
     best = node;
     best_rank = rank;
   }
-  // A write has no receipt, so one that has gone to an ill node or site cannot be taken back.
+  // Wait for the first health reports. These writes have no receipts, so one that was sent to an unhealthy node cannot
+  // safely be retried.
   const bool depends_on_choice = best != self || range.has_sites();
   return depends_on_choice && !node_.network.briefed() ? NodeId{} : best;
 }

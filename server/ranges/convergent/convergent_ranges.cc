@@ -27,7 +27,7 @@ constexpr std::string_view kSessionEnded =
     "TRYAGAIN the replica that has served this session is gone, so its guarantees begin anew; the command was not "
     "applied";
 
-// They look at one replica.
+// Whether the command is answered by a single replica, without a quorum.
 bool is_for_one_replica(const CommandSpec& spec) {
   return spec.evaluate == nullptr || (spec.flags & kForOneReplica) != 0;
 }
@@ -48,7 +48,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   void serve(const Note& request, const Source& source) {
     if (request.kind >= Note::Kind::kBury) return purge.serve(request, source);
     ConvergentRange* range = ranges.find(request.range);
-    // A replica that does not know the newest order may not know that it has left.
+    // Refuse if the two nodes know different memberships, because one of the replicas may have been removed without
+    // knowing it.
     if (range == nullptr || source.epoch / 2 != range->replicas.epoch / 2)
       return exchange.answer(source, request.id, {});
     if (request.kind == Note::Kind::kHint) return hints.store(*range, request, source);
@@ -78,8 +79,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
                        .trace = request.trace});
   }
 
-  // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
-  // the origin has a quorum of the old ones too.
+  // Whether this replica counts for a quorum. It does not if it may have lost acknowledged writes. During a move a new
+  // replica counts before it is filled, because the coordinator needs a quorum of the old ones too.
   bool is_witness(const ConvergentRange& range, const Source& source) const {
     const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
                        !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
@@ -103,7 +104,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
         request.trace);
   }
 
-  // Only while others are there to fill it: until then it is the best that is left.
+  // Replaces a corrupt replica with an empty one, but only while other replicas can fill it. Otherwise its data is the
+  // best that is left.
   void renew_if_damaged(RangeId id) {
     const ConvergentRange* range = ranges.find(id);
     const Replica& replica = range->copy->replica();
@@ -128,7 +130,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   AntiEntropy anti_entropy{*this, exchange, ranges, metrics};
   TombstonePurge purge{*this, exchange, ranges, hints, metrics};
   Handover handover{*this, host, exchange, ranges, hints, anti_entropy};
-  // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
+  // For each connection and range under the consistency SESSION: the replica incarnation (actor) that has run all its
+  // commands. 0: they use quorums instead.
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
 };
 

@@ -22,10 +22,11 @@ using consensus::MerkleTree;
 
 constexpr std::string_view kControlRow = "\xff\xff\xff\xff\x04";
 constexpr std::string_view kHintRows = "\xff\xff\xff\xff\x05";
-constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // in a row key
+constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // The offset and length of the key's position within a row key.
 constexpr uint64_t kPageRowsMax = 1000, kPageBytesMax = 128U << 10;
-constexpr uint64_t kPurgeAfterMs = 2000;            // so that one purge takes many rows
-constexpr size_t kLargeMergesBytesMax = 64U << 20;  // that wait; the origin of a further one keeps a hint
+constexpr uint64_t kPurgeAfterMs = 2000;  // Purging is delayed, so that one purge covers many tombstones.
+// The limit for queued large merges. Further ones are refused, and their coordinator keeps a hint.
+constexpr size_t kLargeMergesBytesMax = 64U << 20;
 constexpr uint64_t kNeverMs = ~uint64_t{0};
 constexpr std::string_view kNotOpen =
     "-CLUSTERDOWN the replica here takes no commands; the command was not applied\r\n";
@@ -110,7 +111,7 @@ ConvergentReplica::Survey ConvergentReplica::empty_survey() const {
           (uint64_t{shape.last_slot - shape.first_slot + 1} << 32) / MerkleTree::kLeaves};
 }
 
-// The scan sees the rows as they are now, and the steps add what changes from now on.
+// Builds the Merkle tree from a scan of the current rows. Writes during the scan add their changes separately.
 void ConvergentReplica::start_survey() {
   auto found = std::make_shared<Survey>(survey_);
   storage::FetchRequest request;
@@ -143,10 +144,10 @@ ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, 
 
 bool ConvergentReplica::open() const { return replica_.leads(); }
 
-// The limit is for a disk that hangs or is full.
+// The wait is limited to a second, in case the disk hangs or is full.
 bool ConvergentReplica::about_to_begin() const { return born_filled_ && !filled() && loop_.now() < made_at_ + kSecond; }
 
-// Other replicas may have writes of the last actor that this one has lost.
+// Starts with a new actor id, because other replicas may have writes under the old id that this replica has lost.
 void ConvergentReplica::begin() {
   actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : loop_.random() | 1;
   control_.reset();
@@ -211,7 +212,8 @@ bool ConvergentReplica::load_control(RowView& rows) {
   return true;
 }
 
-// With the time of the purges: a new write must come behind a deletion that is purged here and not yet elsewhere.
+// The row includes the time of the last purge. New writes must get later timestamps than a tombstone that is purged
+// here but still exists elsewhere.
 void ConvergentReplica::write_control(RowView& rows) const {
   const Control control = control_.value_or(Control());
   std::string row;

@@ -9,12 +9,14 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kHandoverRetryPause = 250 * kMillisecond;
-constexpr Duration kFetchedWithin = 30 * kSecond;  // by a replica that compares its tree with the one here
+// A replica that runs anti-entropy against this one is expected to have fetched its rows within this time.
+constexpr Duration kFetchedWithin = 30 * kSecond;
 }  // namespace
 
 // ---- while it is a replica ----
 
-// Hints pay a debt. Where some were lost, anti-entropy does.
+// A debt records that another replica has missed writes. It is cleared when the hints are delivered or, if some were
+// lost, by anti-entropy.
 void Handover::clear_debts(ConvergentRange& range) {
   std::vector<NodeId> paid;
   for (const auto& [node, debt] : range.copy->debts()) {
@@ -27,7 +29,8 @@ void Handover::clear_debts(ConvergentRange& range) {
 
 // ---- when it has left ----
 
-// What one of the replicas that have stayed has got, all get. If none has stayed, the new ones have fetched from them.
+// Returns the time of the oldest write that only this replica may have. A write is safe once any remaining replica has
+// it. If all were replaced, any old one counts, because the new ones have fetched from them.
 std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range) {
   const ConvergentReplica::Debts& debts = range.copy->debts();
   std::optional<uint64_t> of_stayed, of_any;
@@ -74,7 +77,7 @@ void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
   std::erase_if(receivers,
                 [&](NodeId node) { return node == exchange_.self() || ranges_.is_written_off(range, node); });
   if (!std::ranges::all_of(receivers, [&](NodeId node) { return exchange_.reaches(node); })) return;
-  // A node that is cut off has written all others off.
+  // Do nothing without receivers, because a partitioned node considers all others lost.
   if (receivers.empty() && range.replicas.all != std::vector{exchange_.self()}) return;
   const std::shared_ptr<Walk> walk = walks_.at(range.id);
   walk->next_at = kNever;

@@ -10,8 +10,9 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a node; anti-entropy finds the other keys
-constexpr uint64_t kStoredBytesMax = 64U << 20;  // for one range, in one replica
+// The limit for a node's hints in memory. Beyond it, anti-entropy repairs the missed writes.
+constexpr uint64_t kNotedBytesMax = 64U << 20;
+constexpr uint64_t kStoredBytesMax = 64U << 20;  // The limit for the hints that one replica stores for another range.
 constexpr uint64_t kNoteOverhead = 80;
 constexpr size_t kHintsAtOnce = 256, kDebtorsAtOnce = 4;
 constexpr Duration kHintPause = 250 * kMillisecond;
@@ -100,14 +101,15 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
     if (ok) ranges_.record(id, {kind, node});
     all->end(ok);
   };
-  const auto state = std::make_shared<std::pair<bool, bool>>();  // it was sent; there is nothing to send
+  // First: the hint was sent. Second: there is nothing to send.
+  const auto state = std::make_shared<std::pair<bool, bool>>();
   range->copy->look(
       key,
       [this, range, debtor, key, end, state](std::string_view row) {
         const uint64_t epoch = range->replicas.epoch;
         const Note request{Note::Kind::kMerge, range->id, epoch, exchange_.source(epoch).mark.sequence, 0, key, row};
         state->second = row.empty();
-        // The rows of a replica that has left may be older than a purge.
+        // A removed replica sends no hints, because its rows could resurrect keys whose tombstones were purged.
         state->first =
             !row.empty() && !range->retired &&
             exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) { end(!answer.refused()); });
@@ -150,7 +152,7 @@ bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
          });
 }
 
-// The replicas that the range has now, whoever a hint was meant for.
+// Stored hints go to the current replicas of the range, whichever replica they were meant for.
 std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.all;
   std::erase_if(nodes, [&](NodeId node) { return ranges_.is_written_off(range, node); });

@@ -6,9 +6,10 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kAnswerWithin = 5 * kSecond;
-constexpr size_t kBodyBytesASecond = 64U << 10;  // more: a large row waits its turn, and is merged in the background
+// The timeout grows by a second for this many bytes, because large rows are queued and merged in the background.
+constexpr size_t kBodyBytesASecond = 64U << 10;
 constexpr size_t kAskedMax = 500'000;
-constexpr uint64_t kCongestedBytes = 32U << 20;  // a peer for which more wait takes frames more slowly than they come
+constexpr uint64_t kCongestedBytes = 32U << 20;  // A peer counts as congested when more bytes are queued for it.
 constexpr size_t kFullFrameBytes = 64U << 10;
 }  // namespace
 
@@ -72,7 +73,7 @@ void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
     if (note.trace != 0) [[unlikely]]
       traced_.arrived(from.node, note);
     if (!note.is_answer()) {
-      ++counters_of(note.range).messages;  // its answer
+      ++counters_of(note.range).messages;  // Counts the answer that the request will get.
       for_this_life ? serve(note, source) : answer(source, note.id, {});
       continue;
     }

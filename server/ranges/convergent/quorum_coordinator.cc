@@ -31,7 +31,8 @@ uint64_t line_hash(const CommandCall& command) {
   return line_hash(key_of(*command.spec, command.argv), command.target);
 }
 
-// Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
+// Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
+// sum.
 std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
   const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
   if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
@@ -160,8 +161,8 @@ void QuorumCoordinator::begin(const CallPointer& call) {
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
-    // The site has lost its quorum since the command came, and new commands go to another site already. A call
-    // behind this one may need another quorum and run here, so this one must not leave the line before it has run.
+    // This site has lost its quorum, so another site has to coordinate. If calls are queued behind this one, it keeps
+    // its position until it is answered, because they may need a smaller quorum and would overtake it here.
     const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
     if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
         call->level() == Consistency::kDefault)
@@ -176,7 +177,8 @@ void QuorumCoordinator::begin(const CallPointer& call) {
 }
 
 void QuorumCoordinator::hand_over(const CallPointer& call) {
-  // A part that is passed on would overtake a call that is sent back.
+  // If part of a multi-key command is queued behind this call, forward both the same way. Otherwise the part would
+  // overtake it.
   const bool part_follows = lines_.at(call->line)->parts != call->parts;
   if (call->done || call->wrote || part_follows) return pass_on(call);
   std::vector<std::string_view> argv;
@@ -185,8 +187,8 @@ void QuorumCoordinator::hand_over(const CallPointer& call) {
   leave_line(call);
 }
 
-// Another node has to coordinate. The router cannot run the whole command again, because a part of it is done: other
-// keys, or the first stamp of a blind write. The call keeps its place in the line meanwhile.
+// Forwards the call to another coordinator, while it keeps its position in the queue. The router cannot simply run the
+// command again, because it is partly done: for other keys, or under its first timestamp.
 void QuorumCoordinator::pass_on(const CallPointer& call) {
   call->begin(Call::Phase::kPassedOn);
   const bool had_written = call->wrote;
@@ -196,7 +198,7 @@ void QuorumCoordinator::pass_on(const CallPointer& call) {
   host_.pass_on(call->command.call(argv), call->range,
                 [this, call, had_written, round = call->round](std::string_view reply) {
                   if (call->round != round) return;
-                  // The calls behind this one wait in a line that moves.
+                  // The queue is making progress, so the calls behind this one get a new deadline.
                   if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
                   finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
                 });
@@ -220,7 +222,7 @@ void QuorumCoordinator::give_up(const CallPointer& call, std::string_view refusa
 void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) {
   CAIRN_ASSERT_MSG(call->phase != Call::Phase::kOver, "a call is answered once");
   call->begin(Call::Phase::kOver);
-  // Waiting behind calls that get their quorums is no sign of a fault.
+  // After a success, extend the deadline for the calls behind this one. A queue that makes progress is no failure.
   if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
     call->deadline = loop_.now() + node_.options.wait_for_leader;
     if (call->admitted) large_deadline_ = call->deadline;
@@ -229,12 +231,13 @@ void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) 
   leave_line(call);
 }
 
-// Thousands may wait in one line: they begin one after another, never one inside another.
+// Removes the call from its key's queue. The next calls start in a loop, because recursion over thousands would
+// overflow the stack.
 void QuorumCoordinator::leave_line(const CallPointer& call) {
   CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
   bytes_ -= call->command.size();
   for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
-  // A slow replica keeps the call alive, for its hint.
+  // Free the large fields now. The call itself lives until the slowest replica answers or gets a hint.
   call->command.reset();
   call->row = {};
   call->others = {};

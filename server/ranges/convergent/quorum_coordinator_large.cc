@@ -8,10 +8,12 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kLargeBytesAtOnce = 4U << 20;  // of admitted calls, below which one more is admitted
-constexpr uint64_t kLargeExtraWaits = 11;       // of cluster.wait_for_leader: a minute in all, as a rule
+// Another large call is admitted while the running ones have fewer bytes than this.
+constexpr size_t kLargeBytesAtOnce = 4U << 20;
+// A large call may exceed its deadline by this multiple of cluster.wait_for_leader, for a minute in all by default.
+constexpr uint64_t kLargeExtraWaits = 11;
 
-// A background thread has all of it to itself.
+// The input and output of a background evaluation. Nothing in it is shared with the event loop.
 struct LargeRun {
   OwnedCommand command;
   OtherRows others;
@@ -32,7 +34,7 @@ bool QuorumCoordinator::is_large(Call& call, const ConvergentRange& range, std::
   return call.large != 0;
 }
 
-// False: it waits for its turn, and begins again then.
+// False: the call was queued, and restarts when it is admitted.
 bool QuorumCoordinator::admit_large(const CallPointer& call) {
   if (call->admitted) return true;
   if (large_waiting_.empty() && large_bytes_ < kLargeBytesAtOnce) {
@@ -45,7 +47,7 @@ bool QuorumCoordinator::admit_large(const CallPointer& call) {
   return false;
 }
 
-// Its work waits for processors on several nodes. That is no fault while they all answer.
+// A large call waits for CPU time on several nodes. It may exceed its deadline as long as they are reachable.
 bool QuorumCoordinator::may_take_longer(const Call& call, Instant now) {
   if (call.large == 0 || stopped_ || now - call.deadline >= kLargeExtraWaits * node_.options.wait_for_leader)
     return false;
@@ -73,7 +75,7 @@ void QuorumCoordinator::leave_large(Call& call) {
   }
 }
 
-// A read that changes no row.
+// Answers a read from the rows that were collected, without repairing the local one.
 void QuorumCoordinator::answer_from_rows(const CallPointer& call, const ConvergentRange& range) {
   const auto answer = [this, call](KeyRun run) {
     call->reply = std::move(run.reply);

@@ -41,7 +41,8 @@ bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range)
          std::ranges::all_of(call.others, [&](const auto& other) { return range.admits(other.first); });
 }
 
-// A large call changes nothing here, and begins again.
+// Applies the command to the local row `own`. A call that turns out to be large changes nothing here, and restarts in
+// the background.
 std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std::string_view own) {
   const ConvergentRange& range = *ranges_.find(call->range);
   if (!may_edit(*call, range)) return std::nullopt;
@@ -51,7 +52,7 @@ std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std:
   return std::nullopt;
 }
 
-// The others get the row at once: their disks work while ours does.
+// Sends the new row to the other replicas at once, so that their disk writes overlap with the local one.
 std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, std::string_view own, KeyRun run) {
   ConvergentRange& range = *ranges_.find(call->range);
   call->reply = std::move(run.reply);
@@ -100,7 +101,8 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
     if (answer.refused()) owe(*call, replica);
     if (call->round != round) return;
     --call->outstanding;
-    // A blind write learns of newer stamps from its quorum. A replica that is not filled may have lost them.
+    // A write that has not read first relies on its quorum to report newer timestamps. A replica that is still being
+    // filled may lack them, so it does not count.
     const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
     const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
                           is_blind(*call->command.spec(), range->chosen->siblings);
@@ -115,7 +117,8 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
   }
 }
 
-// The writes of others that came here while that replica was silent may be missing there too.
+// Records that a replica has missed this write. The debt dates from when it fell silent, because it may also lack the
+// writes of other coordinators since then.
 void QuorumCoordinator::owe(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
     copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
@@ -130,7 +133,7 @@ void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::
     const bool passes =
         error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
     if (passes) return again_later(call, &QuorumCoordinator::begin);
-    // A read is answered although the disk here takes no repair.
+    // A read is still answered if the local disk refuses its repair.
     const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
     return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
   }
@@ -138,8 +141,8 @@ void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::
   judge_write(call);
 }
 
-// A blind write that meets a newer stamp is stamped anew, once. Two write quorums meet, so it then lies behind every
-// write that was answered before it began, whatever the clocks say.
+// A write that has not read first is repeated once with a higher timestamp if a replica has a newer one. Write quorums
+// overlap, so it then wins over every write acknowledged before it began, regardless of clock skew.
 void QuorumCoordinator::judge_write(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   if (range == nullptr || !is_met(*range, *call)) {
@@ -154,7 +157,7 @@ void QuorumCoordinator::judge_write(const CallPointer& call) {
   begin(call);
 }
 
-// The row as it is now holds the write, unless its actor has ended.
+// Sends the current local row again. It includes the write, unless the replica has restarted since.
 void QuorumCoordinator::spread_again(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
@@ -164,7 +167,8 @@ void QuorumCoordinator::spread_again(const CallPointer& call) {
       call->key,
       [this, call, range, round = call->round](std::string_view row) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
-        // A newer stamp may have come here meanwhile. The others would not name it, because they are sent it.
+        // The local row may have received a newer timestamp meanwhile. The others would not report that as newer,
+        // because they get it with this row.
         call->newer = std::max(call->newer, newest_time_of(row));
         spread(call, *range, row);
       },

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kLeavesASweep = 1024;
-constexpr Duration kSweepPause = 500 * kMillisecond;  // after a walk over all ranges
+constexpr Duration kSweepPause = 500 * kMillisecond;  // The pause after a pass over all ranges.
 }  // namespace
 
 bool TombstonePurge::is_dead(std::string_view row) const {
@@ -104,8 +104,8 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
   all->end(true);
 }
 
-// A replica that has purged a row writes as if the key had never been. Where that write meets the row, it must find
-// nothing in it: neither an expiry that takes it, nor values that it frees of their expiry.
+// After a purge, a replica writes as if the key had never existed. So the rows that remain elsewhere must be plain
+// tombstones first. An old expiry would delete the new write, and old values could lose their expiry and reappear.
 void TombstonePurge::buried(const SweepPointer& sweep) {
   ConvergentReplica* copy = ranges_.copy_of(sweep->range);
   if (copy == nullptr) return end(sweep, false);
@@ -127,7 +127,7 @@ void TombstonePurge::buried(const SweepPointer& sweep) {
   run_round(sweep, emptied ? Note::Kind::kBury : Note::Kind::kFence);
 }
 
-// It rests as long as it has worked.
+// Pauses as long as the page has taken, so that purging uses at most half of the time.
 void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
   CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
   const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
@@ -160,7 +160,7 @@ void TombstonePurge::carry_out(const Note& request, const Source& source, Served
                                     : remove(*range, std::move(*rows), std::move(done));
 }
 
-// One clock that runs ahead removes no key.
+// Every replica checks by its own clock that the rows have expired, so one fast clock cannot delete a key.
 void TombstonePurge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
   if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
   merge_all(range, std::move(rows), source,

@@ -30,13 +30,13 @@ using consensus::Versioned;
 using Effect = MergeEffect;
 using Needs = MergeNeeds;
 
-constexpr size_t kPartBytesMin = 12;  // besides its name and its value
+constexpr size_t kPartBytesMin = 12;  // The minimum size of an encoded part besides its name and value.
 
 std::string too_large_error() {
   return fmt::format("ERR a key of a keyspace without a single leader holds at most {} bytes", kVersionedBytesMax);
 }
 
-// An element that is named twice counts twice.
+// Whether the arguments alone exceed the size limit of a key. A repeated element counts twice.
 bool brings_too_much(const CommandSpec& spec, Argv argv) {
   switch (spec.effect) {
     case Effect::kAddMembers: return brought_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
@@ -46,7 +46,7 @@ bool brings_too_much(const CommandSpec& spec, Argv argv) {
   }
 }
 
-// It would write only if the key is in some state, and no replica can know that for all.
+// Whether the write is conditional, like SET NX. No replica can evaluate such a condition for all of them.
 bool has_condition(const CommandSpec& spec, Argv argv) {
   if (spec.effect == Effect::kExpire) return argv.size() > 3;
   if (spec.effect != Effect::kReplace || spec.arity > 0) return false;  // only SET has options
@@ -56,7 +56,7 @@ bool has_condition(const CommandSpec& spec, Argv argv) {
   });
 }
 
-// It may name that key twice. It waits for nothing, and has no pattern for other keys.
+// Whether the command reads just one key, which it may name twice. Blocking commands and key patterns do not qualify.
 bool reads_one_key(const CommandSpec& spec, Argv argv) {
   if (spec.place != CommandPlace::kRange) return false;
   if (spec.first_key == 1 && spec.last_key == 1 && (spec.flags & (kMovableKeys | kBlocking)) == 0) return true;
@@ -70,7 +70,7 @@ bool reads_one_key(const CommandSpec& spec, Argv argv) {
          });
 }
 
-// A text, or the value of a field, with the increments of all actors.
+// The value that clients see for a string or field: its text plus the increments from all replicas.
 struct Shown {
   const std::string* text = nullptr;
   std::optional<uint64_t> sum;
@@ -95,7 +95,8 @@ Stamp item_of_context(std::string_view digits) {
   return item;
 }
 
-// A count keeps its dot while it grows. So a context has this behind the dot; no actor has an even number.
+// A counter keeps its version (dot) when it is incremented. So a causal context adds this pseudo-stamp after the dot.
+// Its even number distinguishes it, because actor ids are odd.
 Stamp state_of_count(const Part& count) { return {count.number, 2 * count.increments}; }
 
 class KeyCommand {
@@ -113,7 +114,7 @@ class KeyCommand {
     clock_.observe(std::max(context.after, state_.newest()));
     expiries_.settle(state_, context.now_ms, written_ms_ != 0);
     type_ = type_of(state_);
-    // A write removes what is hidden, or that would show again later.
+    // A write removes the parts that are expired or of another type. Otherwise they could become visible again.
     std::erase_if(state_.parts,
                   [&](const Part& part) { return !type_ || (part.is_value() && type_of(part.kind) != type_); });
     const size_t step = spec_.needs == Needs::kEveryOtherName ? 2 : 1;
@@ -122,7 +123,7 @@ class KeyCommand {
     meta_key_ = meta_key_of({}, key_);
   }
 
-  // Null: the state stays.
+  // Returns the key's new state, or null if it is unchanged.
   const Versioned* run() {
     if (spec_.effect == Effect::kShowSiblings || spec_.effect == Effect::kResolve) return handle_siblings();
     if (spec_.needs == Needs::kAll && siblings().size() > 1) {
@@ -141,8 +142,8 @@ class KeyCommand {
  private:
   Stamp stamp() { return {clock_.next(context_.now_ms), context_.actor}; }
 
-  // The type of the newest value, which a new expiry is set for. Older builds let an expiry take every type, and all
-  // replicas must read a state alike.
+  // Returns the type of the newest value, to which a new expiry applies. In older versions an expiry covers all types,
+  // so this returns none until all nodes are upgraded.
   std::optional<consensus::KeyType> type_for_expiry() const {
     const auto parts = std::views::reverse(state_.parts);
     const auto newest = std::ranges::find_if(parts, &Part::is_value);
@@ -159,7 +160,8 @@ class KeyCommand {
     evaluate(*find_command(argv.front()), argv, reply);
   }
 
-  // The key as an ordinary keyspace would hold it. One element stands for all that the command does not name.
+  // Builds the rows that an ordinary keyspace would have for the key, so that the normal command code can run. A single
+  // element represents all those that the command does not name.
   void lay_out() {
     if (!type_) return;
     std::map<std::string_view, Shown> elements;
@@ -197,7 +199,7 @@ class KeyCommand {
 
   uint64_t number(size_t argument) const {
     int64_t value = 0;
-    (void)parse_integer(argv_[argument], value);  // the evaluator has taken it
+    (void)parse_integer(argv_[argument], value);  // The command has already validated this argument.
     return static_cast<uint64_t>(value);
   }
 
@@ -212,7 +214,7 @@ class KeyCommand {
     return true;
   }
 
-  // Also of a key that is absent here: another replica may have an older string.
+  // Writes a tombstone even if the key is absent here, because another replica may have an older value.
   bool erase() {
     state_.parts.clear();
     if (!context_.siblings) state_.deleted = stamp();
@@ -243,7 +245,7 @@ class KeyCommand {
     return removed > 0;
   }
 
-  // An element that is there gets a new dot too: so it outlives a concurrent removal.
+  // An existing element gets a new version (dot) too, so that it survives a concurrent removal.
   bool add_elements() {
     std::erase_if(state_.parts,
                   [&](const Part& part) { return part.kind != Part::Kind::kExpiry && names_.contains(part.name); });
@@ -300,7 +302,7 @@ class KeyCommand {
       reply_.error("ERR that is no context of CAIRN.SIBLINGS");
       return nullptr;
     }
-    std::map<Stamp, Stamp> named;  // with the state of a count, if one follows
+    std::map<Stamp, Stamp> named;  // The dots in the context. That of a counter maps to its state_of_count().
     Stamp last;
     for (size_t at = 0; at < context.size(); at += width) {
       const Stamp item = item_of_context(context.substr(at, width));
@@ -330,7 +332,7 @@ class KeyCommand {
   RespWriter& reply_;
   ScratchRows rows_;
   const std::string_view key_;
-  const uint64_t written_ms_;  // of new parts
+  const uint64_t written_ms_;  // The write time of the parts that this command adds.
   const consensus::Expiries expiries_;
   consensus::StampClock clock_;
   std::optional<ValueType> type_;  // none: the key is absent

@@ -23,7 +23,7 @@ size_t large_bytes(const CommandCall& command, std::string_view own, const Other
   size_t bytes = own.size() + brought_bytes(command.argv);
   for (const auto& [source, row] : others) bytes += row.size();
   if (bytes <= kTakenApartOnLoopMax) return 0;
-  // A plain string is only copied.
+  // GET and SET of a plain string only copy bytes, so they never count as large.
   const bool copies =
       command.spec->form == CommandForm::kGet || (is_blind(*command.spec, siblings) && command.argv.size() == 3);
   const auto plain = [](const auto& other) { return is_plain_row(other.second); };

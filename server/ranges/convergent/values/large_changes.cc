@@ -14,7 +14,7 @@ void LargeChanges::add(LargeChange change) {
   if (line.size() == 1) begin(added);
 }
 
-// The work does not wait until the row is durable: the step that follows it does.
+// The background work starts from a row that may not be durable yet. The step that stores the result waits for that.
 void LargeChanges::begin(const Change& change) {
   const auto began = std::make_shared<bool>(false);
   const auto copy = [this, change, began](std::string_view row) {
@@ -46,7 +46,7 @@ void LargeChanges::apply(const Change& change, const std::shared_ptr<const std::
   });
 }
 
-// The next one begins in a turn of its own, and never inside a step.
+// The next change of the row starts in a separate task, so that it never runs inside the current step.
 void LargeChanges::leave(const Change& change) {
   const auto line = by_row_.find(change->row_key);
   if (line == by_row_.end() || line->second.front() != change) return;

@@ -12,7 +12,7 @@ using consensus::Part;
 using consensus::Stamp;
 using consensus::Versioned;
 
-// SCAN and the count of keys read only this.
+// Returns the ordinary meta row header with which a versioned row begins. SCAN and key counts read only this part.
 std::string row_head(ValueType type, uint64_t expire_ms) {
   const Encoding collection = type == ValueType::kHash ? Encoding::kInlineHash : Encoding::kSet;
   std::string row;
