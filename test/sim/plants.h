@@ -127,7 +127,7 @@ inline std::vector<std::string_view> plants() {
           "compaction-lag-ignored",
           "feed-without-mark",
           "feed-split-forgets-queue",
-          "feed-queues-out-of-order",
+          "feed-counts-own-queue-twice",
           "feed-publishes-before-commit",
           "feed-follower-drops-due-key",
           "feed-without-pace",

@@ -199,7 +199,7 @@ void FeedQueue::settle_succession() {
 }
 
 void FeedQueue::count_inherited() {
-  inherited_bytes_ = 0;
+  inherited_bytes_ = CAIRN_PLANTED("feed-counts-own-queue-twice") ? bytes_ : 0;
   for (const Queue& queue : queues_) inherited_bytes_ += queue.bytes;
 }
 
@@ -221,7 +221,6 @@ void FeedQueue::load() {
     std::ranges::sort(queues_, {}, &Queue::name);
     CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
     if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
-    if (CAIRN_PLANTED("feed-queues-out-of-order")) std::ranges::reverse(queues_);
     bytes_ += saved_bytes_;
     count_inherited();
     saved_inherited_bytes_ = inherited_bytes_;
