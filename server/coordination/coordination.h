@@ -25,12 +25,13 @@ class Coordination : DataPlanePart {
   // The constructor registers the parts that sessions use with `hub`.
   Coordination(const DataPlanePart& part, DataPlaneHost& host, RangeStore& store, Routing& routing, SessionHub& hub);
 
-  // The end of a turn calls begin_rounds() once, send_round() before and after each round, and end_turn() last.
+  // At the end of an event loop iteration, the data plane calls resolve_blocking_intents() once, send_round() before
+  // and after each pass over the replicas, and end_turn() last.
   void begin_rounds() { transactions_.end_turn(); }
   void send_round() { pub_sub_.send_homewards(); }
   void end_turn() { pub_sub_.end_turn(); }
   void tick(Instant now);
-  // Ends transactions and exports. That comes before the replicas hand their commands back, so none begins anew.
+  // Ends transactions and exports. Call it before the replicas stop, so that their rerouted commands start no new ones.
   void stop_work();
   void stop() { router_.stop(); }  // Answers the connections that are blocked.
 

@@ -8,7 +8,8 @@
 
 namespace cairn::server {
 
-// `can_follow` says of a node whether its copy takes entries now. The copy of `receiver` never does.
+// Whether no majority can accept entries until `receiver` has its snapshot. `can_follow(node)` says whether another
+// node's replica accepts entries now.
 template <class CanFollow>
 bool majority_awaits_snapshot(const consensus::Configuration& members, NodeId receiver, const CanFollow& can_follow) {
   const auto awaits = [&](const std::vector<consensus::Member>& voters) {

@@ -6,9 +6,9 @@ namespace cairn::server {
 class Replica;
 struct NodeState;
 
-// True if the reachable other voters with sound copies can elect a leader and accept its entries, in both halves of a
-// joint configuration. They then have all that this copy has applied. With a small write_quorum, a majority may not.
-// It is never true of the system range, without which a node is of no use.
+// True if the other reachable, healthy voters can elect a leader and commit, in both halves of a joint configuration.
+// They then have all that this replica has applied, which a mere majority may not under a small write_quorum. Always
+// false for the system range, which every node needs.
 bool is_dispensable(const Replica& replica, const NodeState& node);
 
 }  // namespace cairn::server

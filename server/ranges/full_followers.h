@@ -1,5 +1,5 @@
-// Brings deletions to the followers that lack room on their disks. It carries out what StaleCopy decides for the ranges
-// that this node leads.
+// Helps followers with full disks to free space, by sending them snapshots that reflect deletions. It carries out the
+// decisions of StaleCopy for the ranges that this node leads.
 #pragma once
 
 #include <map>
@@ -34,7 +34,8 @@ class FullFollowers : DataPlanePart {
   Ranges& ranges_;
   Snapshots& snapshots_;
   std::map<Key, StaleCopy> copies_;
-  std::optional<RangeId> compacting_;  // One range at a time is compacted, since the disk keeps room for one.
+  // Only one range is compacted at a time, because the disk reserves space for one.
+  std::optional<RangeId> compacting_;
   Instant look_at_ = 0;
 };
 

@@ -1,5 +1,5 @@
 // Which replica of this node has a slot. Every command asks, mostly for another slot than the one before, so the table
-// is small enough to stay in a processor's cache.
+// is small enough to stay in a CPU's cache.
 #pragma once
 
 #include <algorithm>

@@ -29,8 +29,8 @@ class LogTruncation {
   // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
   // drop the flushed entries that they have kept for the case that they lead next.
   void shorten_followed(const std::vector<RangeId>& pinning);
-  // `pinning` names the ranges that keep the shared log too large. A damaged copy among them cannot flush. It drops its
-  // applied entries once the range has been able to do without it for a while. Every tick has to call this.
+  // `pinning` names the ranges that keep the shared log too large. A corrupt replica among them cannot flush. It drops
+  // its applied entries once the range has been able to do without it for a while. Every tick has to call this.
   void shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning, const NodeState& node,
                        Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
@@ -42,7 +42,7 @@ class LogTruncation {
   std::set<RangeId> waiting_;
   // The flushes under way, each with the index that it has to reach.
   std::vector<std::pair<RangeId, LogIndex>> flushing_;
-  std::map<RangeId, Instant> dispensable_since_;  // The damaged copies that wait to drop their applied entries.
+  std::map<RangeId, Instant> dispensable_since_;  // The corrupt replicas that wait to drop their applied entries.
   Instant rewrite_at_ = 0;
 };
 

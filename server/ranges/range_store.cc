@@ -211,7 +211,7 @@ void RangeStore::follow_durability(Replica& replica) {
 void RangeStore::follow_times(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = host_.import_for(replica);
-  // With a feed, DueKeys::protect_from_compaction() decides anew at the next entry.
+  // With a feed, DueKeys::protect_from_compaction() decides again at the next entry.
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});

@@ -47,7 +47,7 @@ class RangeObserver {
 };
 
 // Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
-// holds until the present task ends.
+// holds until the current task ends.
 class Ranges : DataPlanePart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
@@ -157,7 +157,7 @@ class Ranges : DataPlanePart {
   std::set<RangeId> newborn_;
   std::map<RangeId, InheritedKeys> inherited_keys_;
   std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
-  size_t hurried_ = 0;                // Periodic work makes so many more visits to idle replicas at the faster pace.
+  size_t hurried_ = 0;                // Periodic work makes this many more visits to idle replicas at the faster pace.
   RangeId visited_;                   // The last idle replica that periodic work has visited.
   // Remote replicas that have sent messages, but that the local configuration does not know yet.
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;

@@ -1,7 +1,6 @@
-// Replicas of this node that are damaged, and what is done so that they become whole. One whose files are damaged,
-// while its log is not, serves nothing and leads nothing until its leader has sent it a snapshot. One whose log is
-// damaged is filled again by its leader (docs/internals/consensus.md, "Damage"). What was damaged is kept until every
-// replica is whole.
+// Repairs the corrupt replicas of this node. One with corrupt tables neither serves nor leads until its leader has sent
+// a snapshot. One with a corrupt log gets the entries again from its leader (docs/internals/consensus.md). The corrupt
+// files are kept until every replica is repaired.
 #pragma once
 
 #include <map>
@@ -21,7 +20,7 @@ class ReplicaRepairs : DataPlanePart {
       : DataPlanePart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
   void tablet_damaged(RangeId range, const Error& error);
-  void tick();  // Asks the leaders for snapshots of the damaged replicas, until these are installed.
+  void tick();  // Asks the leaders for snapshots of the corrupt replicas, until these are installed.
   // Notes that a snapshot was installed. True: it was asked for as a repair.
   bool mended(RangeId range) { return asked_.erase(range) > 0; }
 
@@ -29,13 +28,13 @@ class ReplicaRepairs : DataPlanePart {
 
   void forget(RangeId range);  // The range's replica is being destroyed.
 
-  // Looks for manifests that were set aside as damaged. Call it once at the start, when the replicas exist and nothing
+  // Looks for manifests that were set aside as corrupt. Call it once at the start, when the replicas exist and nothing
   // was written yet.
   Result<void> find_leftovers();
-  // True: SSTables that only a damaged manifest names must not be deleted yet.
+  // True: SSTables that only a corrupt manifest names must not be deleted yet.
   bool keeps_files() const { return !manifests_.empty(); }
 
-  // True if the shared log was damaged and has been replaced by a new one. Replicas that the new log does not know may
+  // True if the shared log was corrupt and has been replaced by a new one. Replicas that the new log does not know may
   // have existed in the old one.
   bool log_damaged = false;
   void count_mended(RangeId range);
@@ -48,11 +47,11 @@ class ReplicaRepairs : DataPlanePart {
   NodeStorage& storage_;
   Ranges& ranges_;
   Snapshots& snapshots_;
-  std::map<RangeId, Instant> asked_;         // The damaged replicas, and when to ask for a snapshot again.
+  std::map<RangeId, Instant> asked_;         // The corrupt replicas, and when to ask for a snapshot again.
   std::set<RangeId> suspect_;                // The replicas whose log has lost something.
-  std::map<RangeId, Instant> lonely_since_;  // When each replica was first seen damaged.
-  std::set<RangeId> hopeless_;               // The damaged replicas of which no other node has a copy.
-  std::vector<std::string> manifests_;       // The paths of the damaged manifests that were set aside.
+  std::map<RangeId, Instant> lonely_since_;  // When each replica was first seen corrupt.
+  std::set<RangeId> hopeless_;               // The corrupt replicas of which no other node has a copy.
+  std::vector<std::string> manifests_;       // The paths of the corrupt manifests that were set aside.
   std::vector<std::string> orphans_;         // The SSTables that belong to no tablet.
 };
 

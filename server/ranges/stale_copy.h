@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-// Whether it is worth a compaction or a snapshot to put `bytes` in the place of `before`.
+// Whether shrinking from `before` to `bytes` is worth a compaction or a snapshot.
 constexpr bool frees_room(uint64_t bytes, uint64_t before) {
   constexpr uint64_t kGainShare = 64;
   return bytes < before - before / kGainShare;
@@ -23,14 +23,14 @@ class StaleCopy {
   struct Facts {
     Instant now = 0;
     LogIndex match;             // The follower has the log up to here.
-    LogIndex applied, flushed;  // These are the leader's.
+    LogIndex applied, flushed;  // The positions of the leader's tablet.
     uint64_t bytes = 0;         // The size of the leader's tables.
     uint64_t live_bytes = 0;    // About what a compaction would leave of them.
     // A snapshot has to be smaller than this, as the follower's last refusal has shown.
     std::optional<uint64_t> refused_bytes;
   };
 
-  // It names the same step until the step is done. A step that cannot begin now may be left for later.
+  // Returns the same step until it is reported as done, so the caller may postpone it.
   Step next(const Facts& facts);
   void offered(const Facts& facts);
   void compacted(const Facts& before, bool succeeded, Instant now);
@@ -44,7 +44,8 @@ class StaleCopy {
   std::optional<LogIndex> round_;  // A round flushes up to this index, and then compacts and offers.
   uint64_t stale_bytes_ = 0;       // The best guess at the size of the follower's copy. It holds until `guess_ends_`.
   Instant offered_at_ = 0, guess_ends_ = 0;
-  // The highest estimate of live bytes since the last compaction. Estimates err, and must not keep the disk busy.
+  // The highest estimate of live bytes since the last compaction. It keeps a wrong estimate from causing endless
+  // compactions.
   uint64_t compacted_for_ = UINT64_MAX;
 };
 

@@ -33,7 +33,8 @@ class BackgroundCommands {
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
 
-  // Whether a script on the loop sees all that its listing has to see. `waiting` is null if it has not had to wait.
+  // Whether a script on the event loop may list keys, which requires that all earlier writes are visible there.
+  // `waiting` is null if it has not had to wait.
   bool may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
   bool validates_any() const { return written_.has_runs(); }
   void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
@@ -44,16 +45,17 @@ class BackgroundCommands {
   void watch_scripts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
-  // What is kept of a command whose runs are validated, from its first run in the background to its end.
+  // The state of a command that discovers its keys while it runs, from its first background run to its end.
   struct Validated {
     WrittenKeys::Run run = 0;  // 0: the command has no run just now.
     Instant run_began = 0;
-    Duration earlier_runs = 0;  // The runs before the present one have taken so long together.
-    ScriptThread thread = {};   // The present run of a script has this until its evaluation is handed over.
+    Duration earlier_runs = 0;  // The total duration of the earlier runs.
+    ScriptThread thread = {};   // The thread reserved for the script, until its evaluation starts there.
     uint32_t failed_runs = 0;
     // The pinned rows have every write that was acknowledged, or was sent by the same connection, before the run.
     bool pin_is_complete = false;
-    bool wants_hold = false;  // Further runs take the write hold.
+    // Further runs block all other writes of the range (the write hold), so that they cannot starve.
+    bool wants_hold = false;
     bool is_script = false;
     bool named = false;  // The server's log has a warning about this script.
 

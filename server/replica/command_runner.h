@@ -14,10 +14,9 @@
 
 namespace cairn::server {
 
-NoRoom no_room(const ReplicaState& replica);  // Why a range that is led here stores no more data.
-bool needs_room(const CommandCall& call);     // Whether such a range refuses the call without evaluating it.
-// Tells the evaluator whether the disk is full. It checks each call of a script, so one that reads or deletes still
-// runs.
+NoRoom no_room(const ReplicaState& replica);  // Returns why the range cannot store more data, or kNone.
+bool needs_room(const CommandCall& call);     // Whether a full disk refuses the call without evaluating it.
+// Tells the evaluator whether the disk is full, so that it refuses only those calls of a script that add data.
 void update_disk_state(ReplicaState& replica, Evaluator& evaluator);
 
 // Invariant: a command whose effects are in the log is never evaluated again here, and only the ReplyGate answers it.
@@ -53,8 +52,8 @@ class CommandRunner {
   bool ended() const { return life_.over(); }
   bool leads() const;
   bool can_store() const { return no_room(replica_) == NoRoom::kNone; }
-  // True: so much is proposed and not committed that the log has no room for another batch, or a full disk
-  // has none for deletions yet. Writes wait then.
+  // True: writes have to wait, because too much of the log is uncommitted, or because a full disk is still freeing
+  // space for deletions.
   bool log_is_full() const;
 
   // The functions from here to send_back() are in replica_evaluate.cc. Their `waiting` is null for a command that has
@@ -63,7 +62,7 @@ class CommandRunner {
   // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
   storage::WriteBatch& open_batch();
   Evaluation run_evaluator(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  // Lets the reply of an evaluation go, or makes the command wait for what it lacks.
+  // Completes an evaluation: releases or parks its reply, or queues the command for the rows or memory that it lacks.
   ReplyDelivery conclude(const CommandCall& call, RespWriter& reply, size_t reply_start, const Evaluation& result,
                          WaitingCommand* waiting);
   void note_effects(const CommandCall& call, std::string_view operations, Notices notices);
@@ -83,7 +82,8 @@ class CommandRunner {
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated = false);
   void start_again(WaitingCommand& waiting);
   void start_again_later(WaitingCommand& waiting);
-  // Makes the command wait for so much memory. It then runs again where it has run, on the loop or in the background.
+  // Waits until the memory budget grants `bytes`. The command then runs again, on the loop or in the background as
+  // before.
   void await_memory(WaitingCommand& waiting, uint64_t bytes);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
   void refuse_for_room(WaitingCommand& waiting);
@@ -99,7 +99,6 @@ class CommandRunner {
 
  private:
   // Why a new command cannot run at once. If none is set, it only waits for an earlier command on one of its keys.
-  // To follow a command, begin at execute() in replica_evaluate.cc, which lists the checks in their order.
   struct Obstacles {
     bool log_full, throttled, runs_long, locked;
   };
@@ -134,9 +133,10 @@ class CommandRunner {
   const WaitingCommand* evaluating_ = nullptr;  // The command that is being evaluated. Null if it has not had to wait.
   const ReplyAddress* evaluating_for_ = nullptr;  // The sender of that command, also if it has not had to wait.
   Instant reassured_at_ = 0;
-  uint64_t overdrawn_token_bytes_ = 0;  // Of tokens that were stored since the round of deletions was used up.
+  // The size of the idempotency tokens stored since a full disk used up its allowance for deletions.
+  uint64_t overdrawn_token_bytes_ = 0;
   bool running_ready_ = false;
-  bool later_ = false;  // The ready commands go on in a later iteration of the event loop.
+  bool later_ = false;  // The ready commands continue in a later iteration of the event loop.
 };
 
 // Counts the command if a split of its keyspace's only range would turn it into a transaction across ranges. The

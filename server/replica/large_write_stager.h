@@ -26,7 +26,8 @@ class LargeWriteStager {
   // Queues the next part of a long command's large result for the log. The command makes another when this one is
   // applied.
   void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
-  // Takes the chunks that the command's last evaluation has referred to off the list, in the batch of its effects.
+  // Removes the chunks that the command now refers to from the list of unfinished writes, in the same batch as its
+  // effects.
   void keep_used_chunks(const WaitingCommand& waiting);
   void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
   // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `last` log
@@ -39,9 +40,9 @@ class LargeWriteStager {
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
   bool load();
   void sweep();    // Deletes the partial results of commands that were given up, here or by an earlier leader.
-  void reclaim();  // Sweeps, and goes on with the scan for chunks that are in no list.
+  void reclaim();  // Calls sweep(), and continues the OrphanedChunkScan.
   Prefixes listed() const;
-  void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list anew.
+  void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list again.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
   bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }

@@ -56,7 +56,8 @@ class Leadership {
   std::vector<std::unique_ptr<CommandRunner>> given_up_;
   // Commands wait until this entry is applied, because they could not see the writes up to it before then.
   LogIndex leads_from_;
-  // A transfer of leadership that waits for writes which still need copies. The next leader could not answer those.
+  // A leadership transfer that waits until pending writes have reached enough replicas. The next leader could not
+  // answer them.
   std::optional<consensus::Transfer> transfer_;
   Instant transfer_by_ = 0;  // The transfer waits no longer than until this time.
   // No commands are taken, because an entry that changes the range's descriptor, such as a split, is about to be

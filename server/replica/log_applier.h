@@ -1,6 +1,6 @@
 // Writes the committed entries of a replica into its tablet. A small entry is applied at once. A larger one is applied
 // when the replies and the log write of its event loop iteration have left. A very large one is applied in parts, a few
-// thousand operations an iteration, so that other work goes on in between.
+// thousand operations an iteration, so that other work continues in between.
 #pragma once
 
 #include "server/replica/commit/replica_state.h"
@@ -9,7 +9,7 @@ namespace cairn::server {
 
 class Leadership;
 
-// Commands wait while the memtable is flushed for a split or a merge. So many flushes before that try to make it small.
+// Commands wait during the final flush of a split or merge. Up to this many earlier flushes make that one small.
 inline constexpr uint32_t kPreparingFlushesMax = 3;
 inline constexpr uint64_t kPreparedMemtableBytes = 256U << 10U;
 
@@ -18,7 +18,7 @@ inline constexpr uint64_t kPreparedMemtableBytes = 256U << 10U;
 // Thread safety: on the range loop.
 class LogApplier {
  public:
-  // Both arguments outlive the applier. It tells the present leadership, if there is one, how far it has come.
+  // Both arguments outlive the applier. It tells the current leadership, if there is one, how far it has come.
   LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership);
 
   void committed(const std::vector<consensus::Entry>& entries);
@@ -66,7 +66,8 @@ class LogApplier {
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;
   LazyQueue<consensus::Entry> unapplied_;  // The committed entries that wait, the oldest first.
-  size_t deferred_ = 0;  // So many entries at the front of unapplied_ wait only for the end of an event loop iteration.
+  size_t deferred_ =
+      0;  // This many entries at the front of unapplied_ wait only for the end of an event loop iteration.
   size_t parts_applied_ = 0;  // How many operations of the first waiting entry are applied.
   size_t part_place_ = 0;     // How many bytes of that entry's operations are applied.
   bool applying_later_ = false;
@@ -75,7 +76,7 @@ class LogApplier {
   // The newest entry that changes the range's descriptor, among those that this object has applied. A flush for a merge
   // moves it on to the last entry of that flush.
   LogIndex shape_index_;
-  uint32_t merge_flushes_ = 0;  // So many of the flushes that a merge may ask for were begun, or are not needed.
+  uint32_t merge_flushes_ = 0;  // How many of the flushes that prepare a merge were started or skipped.
   Instant reshape_at_ = 0;      // A split that has failed is not tried again before this time.
 };
 

@@ -1,4 +1,4 @@
-// What the size limit of a keyspace may set in one of its replicas, and ask of it.
+// The interface through which eviction configures a replica, and asks it how its keys are used.
 #pragma once
 
 #include <memory>
@@ -20,7 +20,7 @@ class ReplicaCache {
   // `leadership` is null on a follower.
   ReplicaCache(ReplicaState& replica, Leadership* leadership) : replica_(replica), leadership_(leadership) {}
 
-  // `uses` is the node's table, which is not empty if the policy needs it.
+  // Applies the eviction policy. `uses` is the node's table, which must be allocated under LRU and LFU.
   void follow(CacheState state, KeyUseTable& uses);
   void set_full(bool full);
   // While `keys` lives, it is told of every entry that the replica applies.

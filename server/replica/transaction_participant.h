@@ -70,8 +70,8 @@ class TransactionParticipant {
   bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
   // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
   void note_write();
-  // While a long command has the write hold, all other writes wait, and reads pass. Transactions that have locks here
-  // already go on, so validation alone keeps the holder's run right. The holder is the id of the command, or 0.
+  // The id of the long command that blocks all other writes (the write hold), or 0. Reads continue, and so do
+  // transactions that already have locks here, so the holder's run still has to be validated.
   uint64_t write_holder() const { return write_holder_; }
   void set_write_holder(uint64_t id);
   void break_shared_locks(std::string_view key);  // The readers that lose their locks begin again.
@@ -159,7 +159,7 @@ class TransactionParticipant {
   // For each transaction that waits for its first locks here, when its coordinating node last said that it still wants
   // them.
   std::map<std::string, Instant, std::less<>> awaiting_;
-  // For each transaction that SCRIPT KILL has counted, until when its steps are refused. That outlasts its locks.
+  // For each transaction killed by SCRIPT KILL: until when its steps are refused, even after its locks are gone.
   std::map<std::string, Instant, std::less<>> killed_;
   uint64_t write_holder_ = 0;
   uint64_t shown_batch_ = 0;

@@ -50,7 +50,7 @@ class BlockedInRange final : public BlockedCommand {
   RangeId range_;
   bool takes_;
   Duration renew_every_;
-  size_t under_way_ = 0;           // So many attempts have not answered.
+  size_t under_way_ = 0;           // This many attempts have not answered.
   size_t losses_ = 0;              // The number of consecutive attempts whose outcome is unknown.
   bool unsure_ = false;            // An attempt whose reply was lost may have popped an element.
   uint64_t last_before_loss_ = 0;  // The attempts up to this number were sent before the last loss of a reply.

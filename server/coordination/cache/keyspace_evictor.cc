@@ -28,7 +28,7 @@ constexpr Duration kHeldForSizeMax = 250 * kMillisecond;
 constexpr Duration kExhaustedTrusted = kSecond;
 // An eviction frees up to one key too much in each range. Where keys are large, fewer ranges evict at once.
 constexpr uint64_t kLargeKeyBytesMin = 4096, kOvershootShare = 128;
-// One command evicts at most so many keys, which takes about two milliseconds.
+// One command evicts at most this many keys, which takes about two milliseconds.
 constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
 
 uint64_t less_or_zero(uint64_t number, uint64_t less) { return number - std::min(number, less); }

@@ -19,7 +19,7 @@ namespace {
 
 using LineWords = std::vector<std::string>;
 
-constexpr size_t kShortReplyBytes = 256;  // So much of each reply is kept, however long the earlier replies were.
+constexpr size_t kShortReplyBytes = 256;  // This much of each reply is kept, however long the earlier replies were.
 
 Error wrong_line(size_t at, std::string_view why) {
   return {ErrorCode::kInvalidArgument, fmt::format("command {} {}", at + 1, why)};
@@ -40,7 +40,7 @@ Result<LineWords> words_of_line(size_t at, const std::string& line) {
   return LineWords(parser.argv().begin(), parser.argv().end());
 }
 
-// Returns how long the command may block, where 0 means for ever, or nothing if it does not block.
+// Returns how long the command may block, where 0 means forever, or nothing if it does not block.
 std::optional<uint64_t> blocking_ms(const CommandSpec& spec, Argv argv) {
   if (spec.session == SessionCommand::kWait) {
     CopyRequest request;

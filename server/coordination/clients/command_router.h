@@ -39,7 +39,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   }
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
-  // gets its reply in a later turn.
+  // gets its reply in a later iteration of the event loop.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
   TimeSeriesCommandRunner& series() { return series_; }
   FlushGuard& flush_guard() { return flush_guard_; }

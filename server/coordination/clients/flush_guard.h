@@ -16,7 +16,7 @@ namespace cairn::server {
 class FlushGuard : DataPlanePart {
  public:
   static constexpr size_t kWaitingMax = 1024;  // Further flushes at this node are refused.
-  // A flush gives up when its node has had no word from the system range for so long.
+  // A flush gives up when its node has had no word from the system range for this long.
   static constexpr Duration kSilenceMax = 15 * kSecond;
 
   struct Flush {
@@ -25,14 +25,14 @@ class FlushGuard : DataPlanePart {
     // current.
     std::function<void(std::function<void(bool)>)> needs_backup;
     std::function<bool()> is_wanted;                                   // False: the client has left.
-    std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Gets the job of the backup.
+    std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Is told the serial number of the backup job.
   };
 
   FlushGuard(const DataPlanePart& part, SessionHub& hub) : DataPlanePart(part), hub_(hub) {}
 
-  // False: a flush may run at once. A node with a store may have missed a new schedule, so it has to ask.
+  // False: a flush may run at once. A node with a backup store has to check first, because its schedule may be stale.
   bool may_hold_back() const;
-  // Whether a flush of this keyspace waits for a backup, as far as this node knows. That of a cache does not.
+  // Whether a flush of this keyspace waits for a backup, as far as this node knows. Caches are exempt.
   bool guards(KeyspaceId keyspace) const;
   // `done` gets +OK when the flush may run, and otherwise an error. It never runs inside this call.
   void await_backup(Flush flush, ReplyDone done);

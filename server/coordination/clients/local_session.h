@@ -18,9 +18,9 @@ struct SessionOptions;
 // Does for one Session what ClientServer does for those with sockets: it feeds in commands, takes the output, and
 // gives the session another turn when it yields. The admin API and restores run their commands through it.
 //
-// Invariants: at most one run is under way. Its `done` is called at most once, in a later turn of the loop, and never
-// from inside the session, so `done` may start the next run or destroy this object. No `done` is called after this
-// object is destroyed or the node has stopped.
+// Invariants: at most one run is under way. Its `done` is called at most once, in a later iteration of the event loop,
+// and never from inside the session, so `done` may start the next run or destroy this object. No `done` is called after
+// this object is destroyed or the node has stopped.
 //
 // Thread safety: on the range loop, except for the constructor. The object must end before its router.
 class LocalSession {

@@ -1,4 +1,4 @@
-// Tells the tablets which rows the next commands of a pipeline will read, so that the processor loads them into its
+// Tells the tablets which rows the next commands of a pipeline will read, so that the CPU loads them into its
 // cache in parallel, and the device reads their blocks.
 #pragma once
 

@@ -37,7 +37,7 @@ class TimeSeriesCommandRunner : DataPlanePart {
                           SearchCommandRunner& indexes, SessionHub& hub)
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
 
-  // The call is one of kSearchCommands. Its reply is delivered in a later turn.
+  // The call is one of kSearchCommands. Its reply is delivered in a later iteration of the event loop.
   void execute(const CommandCall& call);
 
   // Finds the keyspace with this name, for search(), store() and plot(). kNotFound: it certainly does not exist.

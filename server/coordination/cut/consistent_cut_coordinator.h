@@ -12,7 +12,8 @@
 // 2. Mark: each leader locks its range and proposes a mark, as entry 17 in the system range, 120 in range 4 and 87 in
 // range 9.
 //    SET a 5 now waits. The moment of the cut comes when all three have answered.
-// 3. Unmark: the SET goes on, as entry 121. Each leader confirms that it held its lock and that its mark is committed.
+// 3. Unmark: the SET continues, as entry 121. Each leader confirms that it held its lock and that its mark is
+// committed.
 // 4. The cut is (17, 120, 87). It has a = 1 and b = 2, and not a = 5.
 // Had range 9 changed its leader before step 3, it would not confirm, and node 1 would begin again with a new id.
 #pragma once

@@ -13,7 +13,7 @@ struct CutRequest {
     kRelease,  // Drops the receiver's data of the snapshot. This request has no answer.
     kCopy,     // Takes a snapshot of the receiver's replica of a convergent (leaderless) range.
     kPage,     // The body is an ExportPageRequest, and the answer is a KeyPage.
-    kRows,     // The body says where to go on, and the answer is the result of read_versioned_rows().
+    kRows,     // The body says where to continue, and the answer is the result of read_versioned_rows().
   };
   Kind kind = Kind::kKeep;
   Cut cut;  // The snapshot, with only the one range that the request is about. For kKeep and kRelease it has no range.

@@ -21,7 +21,7 @@ class Directory;
 class Ranges;
 class Replica;
 
-// A node drops its data of a cluster-wide snapshot whose lease nobody has renewed for so long.
+// A node drops its data of a cluster-wide snapshot whose lease nobody has renewed for this long.
 inline constexpr Duration kCutLease = 30 * kSecond;
 
 // Invariant: an image never changes, whatever happens to its replica later. Only memory refers to the images, so a

@@ -22,12 +22,12 @@ struct ExportPageRequest {
   // Asks for a page of the first pass of an export, which only counts and inspects keys, and so covers more of them.
   bool survey = false;
   uint64_t now_ms = 0;    // Keys that have expired by this time are left out.
-  uint64_t bytes = 0;     // The page shall have about so many bytes.
+  uint64_t bytes = 0;     // The page shall have about this many bytes.
   uint64_t checksum = 0;  // The checksum of the file before this page.
   // Where this page begins, as KeyPage::place of the previous page has said. Empty: the first page is wanted.
   std::string place = {};
 
-  // True: a key with damaged rows is left out and named. False: such a key is an error. Other nodes understand this
+  // True: a key with corrupt rows is left out and named. False: such a key is an error. Other nodes understand this
   // option and `counts` only from the cluster level kFencedRestoresLevel on.
   bool skips_unreadable = false;
   bool counts = false;       // The page gets a count and a digest of its keys, and no checksum.
@@ -47,7 +47,7 @@ struct KeyPage {
       kSeries,          // A time series, which has no record.
       kExpiringFields,  // A hash with fields that expire. Only the first pass of an export reports this kind.
       kSiblings,        // A string with concurrent values. Its record has only the newest one.
-      kUnreadable,      // A key whose rows are damaged, and which has no record.
+      kUnreadable,      // A key whose rows are corrupt, and which has no record.
       // Only the first pass of an export reports the next two kinds.
       kDocument,     // A JSON document, which has a record if the dialect has documents.
       kBloomFilter,  // A Bloom filter, which has a record only in a backup.

@@ -9,7 +9,7 @@ namespace cairn::server {
 // The view drops all writes, so an expired key is never deleted through it. Thread safety: one thread at a time.
 class PinnedView final : public ReadOnlyView {
  public:
-  // The level limits what may be written and asked. This view reads whatever the build can.
+  // The cluster level only restricts writes and requests, so this view reads every format that the build knows.
   PinnedView(storage::PinnedRows& rows, const sharding::RangeDescriptor& of_range, const Retention& retention,
              uint64_t now_ms)
       : ReadOnlyView({.level = kBuildLevel,

@@ -1,5 +1,5 @@
-// The steps that bring the changes of a range into the stream of its feed (docs/design/replication.md#change-feeds).
-// IndexMaintenance schedules them, as it does those of the outboxes. All progress is in the ranges' rows.
+// Moves a range's queued change events into the stream of its feed (docs/design/replication.md#change-feeds).
+// IndexMaintenance schedules the steps. All progress is stored in the ranges, so a new leader can continue.
 #pragma once
 
 #include <functional>

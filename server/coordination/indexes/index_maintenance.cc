@@ -20,7 +20,7 @@ constexpr Duration kRestOfPass = 2, kRestMax = 20 * kMillisecond;
 // Short passes, as after a split, finish quickly. After this many steps, a pass slows down to a tenth of the time.
 constexpr uint64_t kStepsOfBriefPasses = 64;
 constexpr Duration kRestOfLongPass = 9;
-constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields so long after another command has run.
+constexpr Duration kYieldFor = 100 * kMillisecond;  // A pass yields this long after another command has run.
 constexpr Duration kAfterTrouble = 200 * kMillisecond;
 constexpr Duration kStepTimeMax = kSecond;  // A step waits this long for a leader, and then makes way for other ranges.
 // The session id under which steps are routed. No connection has such an id.

@@ -1,6 +1,6 @@
 // Drives the background work on the indexes of the ranges that this node leads: passes that build an index, and drains
 // that publish terms from the outbox (server/commands/index/maintenance_step.h). All progress is in the ranges' rows,
-// so the next leader goes on with it. The steps of feeds take their turns here too.
+// so the next leader continues with it. The steps of feeds take their turns here too.
 #pragma once
 
 #include <deque>

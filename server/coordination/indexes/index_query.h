@@ -62,7 +62,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   MemoryReservation memory_;  // Counts what `maker_` holds.
   enum class Pass : uint8_t { kOnly, kRanks, kRankedRows };
   Pass pass_ = Pass::kOnly;
-  uint32_t rankings_ = 0;  // So often the query has asked for ranks.
+  uint32_t rankings_ = 0;  // This often the query has asked for ranks.
   const Instant began_;
   TimerId timeout_ = 0;
   std::vector<std::string> terms_;  // The terms that are still to be tried, the next one last.

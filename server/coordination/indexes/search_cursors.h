@@ -16,7 +16,8 @@ namespace cairn::server {
 class SearchCursors {
  public:
   static constexpr size_t kCursorsMax = 512;
-  static constexpr Duration kAbandonedAfter = 5 * kSecond;  // A cursor that nobody has read for so long gives way.
+  // A cursor that was idle for this long may be closed to free memory.
+  static constexpr Duration kAbandonedAfter = 5 * kSecond;
 
   // A command finds a cursor only through the index that it was opened on. The prefixes belong to that identity,
   // because the rights of users are checked against them.

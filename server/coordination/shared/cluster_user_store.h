@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 // Commands need the lease of SystemRowStore, which a node keeps up while it has clients. Data must not stop with group
-// 0, so after a second without an answer the node is stale, and goes on. Thread safety: on the range loop.
+// 0, so after a second without an answer the node is stale, and continues. Thread safety: on the range loop.
 class ClusterUserStore final : DataPlanePart, public UserStore {
  public:
   ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);

@@ -23,8 +23,8 @@ class ImportFenceUpdater : DataPlanePart {
   uint64_t import_for(const Replica& replica) const;
   // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
   void confirm_leaders();
-  // The log of this replica says that its keyspace had a fence at this index of the system range. If this node lags
-  // behind that, its replicas of the keyspace take no writes until it has caught up, as tick() finds out.
+  // The replica's log shows that an import had locked its keyspace as of this index of the system range. If this node
+  // lags behind that index, its replicas of the keyspace refuse writes until tick() finds that it has caught up.
   void heard_of_fence(Replica& replica, LogIndex system_index);
   void tick();
   void forget(RangeId range) { confirmed_.erase(range); }
@@ -37,7 +37,8 @@ class ImportFenceUpdater : DataPlanePart {
   Ranges& ranges_;
   SystemRowStore& shared_;
   std::map<RangeId, Term> confirmed_;
-  std::map<KeyspaceId, LogIndex> rumored_;  // The fences of which this node knows only from the logs of ranges.
+  // The imports that this node knows only from the logs of ranges, and not yet from its directory.
+  std::map<KeyspaceId, LogIndex> rumored_;
   bool asking_ = false;
 };
 

@@ -1,4 +1,4 @@
-// Puts the steps that several nodes have noted of one command on one line of time. Pure.
+// Merges the trace steps that several nodes have recorded for one command into one timeline. Pure.
 #pragma once
 
 #include <map>

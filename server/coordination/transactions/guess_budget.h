@@ -10,7 +10,7 @@ namespace cairn::server {
 // Both limits grow from run to run, so that all runs together cost a few times as much as the last one.
 class GuessBudget {
  public:
-  // What the present run has done.
+  // What the current run has done.
   struct Run {
     uint64_t waits = 0, commands = 0;
     uint64_t guesses = 0;  // The steps that scripts have taken since they first needed a row that was not fetched yet.
@@ -18,8 +18,8 @@ class GuessBudget {
 
   // False: the run takes unfetched keys for absent from now on, in order to find out what else it needs.
   bool may_wait() const { return run.waits < patience_; }
-  // Guesses pay if they name many rows for the work of running again. Otherwise the next run waits longer. Names that
-  // are made of the time are never guessed right.
+  // Guessing pays off if it discovers many rows compared with the cost of another run. Otherwise the next run waits for
+  // more rows before it guesses. Key names derived from the time are never guessed right.
   void adapt_patience(size_t misses, bool read_time) {
     const bool guesses_paid = misses > run.waits && misses * kCommandsLikeTrip >= run.commands;
     if (!guesses_paid || read_time) patience_ = std::min(patience_ * kPatienceGrowth, kPatienceMax);
@@ -38,7 +38,7 @@ class GuessBudget {
   static constexpr uint64_t kFirstPatience = 8, kPatienceGrowth = 4, kPatienceMax = uint64_t{1} << 32;
   static constexpr uint64_t kCommandsLikeTrip = 16;  // So many commands of a script cost about as much as one trip.
 
-  uint64_t patience_ = kFirstPatience;  // A run pauses for missing rows at most so often.
+  uint64_t patience_ = kFirstPatience;  // A run pauses for missing rows at most this often.
 };
 
 }  // namespace cairn::server

@@ -27,7 +27,7 @@ class IntentResolver : DataPlanePart {
               const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
               size_t ranges_at_once = SIZE_MAX);
   void tick();  // Looks in the ranges that this node leads for prepared writes and commit decisions that are overdue.
-  // Does the same at once if a node is ill and a command has begun to wait for a lock, which that node may hold.
+  // Does the same at once if a node is unhealthy and a command has begun to wait for a lock, which that node may hold.
   void end_turn();
 
  private:
@@ -55,7 +55,7 @@ class IntentResolver : DataPlanePart {
   RangeRouter& router_;
   // The map's key is the range that stores the commit decisions. It cannot split while it has one.
   std::map<RangeId, Followed> followed_;
-  uint64_t lock_waits_ = 0;  // So many commands had met a lock at the last call of end_turn().
+  uint64_t lock_waits_ = 0;  // This many commands had met a lock at the last call of end_turn().
 };
 
 }  // namespace cairn::server

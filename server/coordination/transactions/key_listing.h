@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-// Invariant: every page comes from a range that the transaction has locked wholly, so the page stays right.
+// Invariant: every page comes from a range that the transaction has locked as a whole, so the page stays right.
 class KeyListing {
  public:
   explicit KeyListing(uint64_t page_rows) : page_rows_(page_rows) {}

@@ -16,7 +16,8 @@
 
 namespace cairn::server {
 
-// After running for so long, a transaction is not retried, and an attempt stops waiting in a leader's queue for locks.
+// After running for this long, a transaction is not retried, and an attempt stops waiting in a leader's queue for
+// locks.
 inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
 // The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
@@ -47,7 +48,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     kDone,
     kAgain,      // A lock was not to be had, or was lost.
     kCollision,  // A key that was discovered only while the commands ran was held by another transaction or command.
-    kLists,      // A script lists the keys of a range that is not locked wholly.
+    kLists,      // A script lists the keys of a range that is not locked as a whole.
     kWrites,     // The commands want to write, but the attempt has only shared locks.
     kApart,      // The transactions that this attempt has batched together have to run one by one.
     kFailed,     // Nothing was changed, and error() has the reply.
@@ -61,14 +62,14 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
                      std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
 
-  void start(KeyNames further_keys);  // The attempt locks `further_keys` beside the keys that its commands name.
+  void start(KeyNames further_keys);  // The attempt locks `further_keys` besides the keys that its commands name.
   void tick();                        // Renews the locks, and enforces the time limits.
   void abandon();                     // The node stops: cancels the evaluation, and tells the owner nothing more.
 
   // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
-  // other end, a cancelled run may still go on in the background.
+  // other end, a cancelled run may still continue in the background.
   TransactionEvaluator& evaluation();
-  // After the attempt has ended, returns the keys that the next attempt should lock beside those that the commands
+  // After the attempt has ended, returns the keys that the next attempt should lock besides those that the commands
   // name: the ones given to start(), and the ones discovered while the commands ran.
   KeyNames take_further_keys() { return std::move(further_keys_); }
   size_t listed_ranges() const;                        // The number of ranges whose keys a script has listed.
@@ -146,7 +147,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // A background thread is using `evaluation_`. Meanwhile only its cancel() and time_passed() may be called.
   bool lent_ = false;
   Owner owner_;
-  // One iteration of the event loop deals with about so many keys. Then other clients are served.
+  // One iteration of the event loop deals with about this many keys. Then other clients are served.
   const size_t keys_in_turn_max_;
   size_t keys_in_turn_ = 0;
   KeyNames further_keys_;
@@ -163,7 +164,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // When a script first ran in the background, or in a run that may wait for rows. Each wait for a thread moves it on.
   Instant script_began_ = kNever;
   bool awaits_thread_ = false;
-  Instant run_began_ = kNever;  // When the present run in the background began.
+  Instant run_began_ = kNever;  // When the current run in the background began.
   bool was_in_background_ = false;
   uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
   size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.

@@ -63,7 +63,7 @@ class TransactionCoordinator : DataPlanePart {
     KeyNames further_keys = {};  // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
     uint32_t attempts = 0, collisions = 0;
-    // How many attempts had to start over because a script listed the keys of a range that was not locked wholly.
+    // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
     uint32_t listings = 0;
     Instant began = 0;
     std::shared_ptr<TransactionAttempt> attempt = {};

@@ -23,7 +23,7 @@ constexpr size_t kBudgetsOfGroup = 4;
 // A key costs the coordinator about this many times as much work as it costs a leader.
 constexpr size_t kCostOfKeyHere = 4;
 constexpr Duration kScriptTimeHere = 2 * kMillisecond;
-constexpr uint64_t kWorkOfCheck = 16;  // A script does about so many units between two calls of script_may_go_on().
+constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
 // Returns the key that a keyspace notification is about.
 std::string_view key_of_event(const Notice& event) {

@@ -21,7 +21,8 @@ namespace cairn::server {
 inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax = 16U << 20;
 
 // A run that misses a row either guesses or waits. A run that guesses takes a key that is not locked yet for absent,
-// and goes on in order to name more of what is missing. A run that waits pauses in a coroutine until the row has come.
+// and continues in order to name more of what is missing. A run that waits pauses in a coroutine until the row has
+// come.
 //
 // Invariant: a run that has guessed gives no effects and no replies, and after its first guess a run waits no more.
 // Thread safety: one thread at a time, but for cancel() and time_passed().
@@ -67,7 +68,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().
   void let_wait(Coroutines& coroutines);
-  // Begins a run, or goes on with the paused one. With a `loop` the caller is on that loop, and the run returns
+  // Begins a run, or continues with the paused one. With a `loop` the caller is on that loop, and the run returns
   // kTooLong above its budget. With null the caller is a background thread.
   Result run(Time time, const Loop* loop);
   bool is_paused() const { return coroutine_ != nullptr; }
@@ -146,7 +147,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::atomic<uint64_t> passed_us_ = 0;
   bool fits_loop_ = true;
   GuessBudget guessing_;
-  // This member and all below it belong to the present run.
+  // This member and all below it belong to the current run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of run() was given.

@@ -47,13 +47,13 @@ class TransactionReadCache {
     // The rows of the key that were read ahead, from its first row on. Reads use them only once they are complete.
     RowAnswer::Page all = {};
     uint64_t all_bytes = 0;
-    uint64_t seen_bytes = 0;  // About how many bytes of the key the present evaluation has looked at.
+    uint64_t seen_bytes = 0;  // About how many bytes of the key the current evaluation has looked at.
 
     bool listed = false;  // The key is in missed_, the list of keys for which rows have to be fetched.
     std::set<std::string> wanted_rows = {};
     // The pages still to be fetched. The map's key is encode_page() of the next request for each.
     std::map<std::string, WantedPage> wanted_pages = {};
-    uint64_t wanted_bytes = 0;  // So many bytes are to be read ahead into `all`.
+    uint64_t wanted_bytes = 0;  // This many bytes are to be read ahead into `all`.
   };
   // Orders row keys by their bytes. The first eight contain the slot, so they decide most comparisons.
   struct RowKeyLess {
@@ -82,7 +82,8 @@ class TransactionReadCache {
   RowState page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
   size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
   std::vector<Key*> take_missed();  // Returns the keys of which something was missed, in the order of their rows.
-  // Asks once for the first rows of each collection that has rows beside its meta row. False: nothing is left to fetch.
+  // Asks once for the first rows of each collection that has rows besides its meta row. False: nothing is left to
+  // fetch.
   bool want_first_pages();
   bool lacks_something(const Key& key) const;
   // True: a key whose meta row has come since the last call, or since begin_evaluation(), expires in (`after_ms`,

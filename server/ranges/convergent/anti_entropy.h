@@ -1,5 +1,5 @@
 // Replicas compare their Merkle trees, and each fetches the rows of the leaves in which another one differs. The same
-// fills a replica that is new or was damaged, and ends a move (docs/using/convergent.md).
+// fills a replica that is new or was corrupt, and ends a move (docs/using/convergent.md).
 #pragma once
 
 #include <bitset>
@@ -24,13 +24,13 @@ class AntiEntropy : DataPlanePart {
   void serve(ConvergentRange& range, const Note& request, const Source& source);
 
   // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica was
-  // complete, and not a new or damaged one that still has to copy rows.
+  // complete, and not a new or corrupt one that still has to copy rows.
   using Fetched = std::function<void(bool ok, bool filled)>;
   void fetch_all(RangeId range, NodeId peer, Fetched done) { start(range, peer, true, std::move(done)); }
 
   // Whether the local replica has copied the rows of the range's former replicas, for the membership change `epoch`.
   bool has_copied(RangeId range, uint64_t epoch) const;
-  // Whether the peer's replica was still incomplete (new or damaged) at the last comparison.
+  // Whether the peer's replica was still incomplete (new or corrupt) at the last comparison.
   bool lags(RangeId range, NodeId peer) const;
   // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
   bool has_compared_for(RangeId range, NodeId peer, Duration time) const;

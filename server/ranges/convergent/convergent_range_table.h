@@ -69,8 +69,8 @@ class ConvergentRangeTable : DataPlanePart {
   // Returns the node that coordinates the commands of this node's clients in the range: this node if it can, or the
   // leader of its site (zone). 0: none.
   NodeId origin(ConvergentRange& range);
-  // A command with the level LOCAL has come, which another site would refuse. For a while the origin stays in this site
-  // as long as the site has a quorum, however slow that is.
+  // Call it for a command with the consistency LOCAL, which another site would refuse. For a while the coordinator is
+  // then chosen in this site, as long as the site has a quorum, even a slow one.
   void keep_in_site(ConvergentRange& range) const;
   // Returns the coordinator that this node suggests when it refuses the command of another node. 0: none.
   NodeId origin_after_this(const ConvergentRange& range) const;
@@ -87,7 +87,8 @@ class ConvergentRangeTable : DataPlanePart {
   // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
   // of its keyspace, but none of the range.
   std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
-  // Whether the node counts as lost for good, so that hinted handoff and the purge of tombstones no longer wait for it.
+  // Whether the node counts as lost permanently, so that hinted handoff and the purge of tombstones no longer wait for
+  // it.
   bool is_written_off(const ConvergentRange& range, NodeId node) const;
 
  private:

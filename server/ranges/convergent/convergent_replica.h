@@ -49,7 +49,7 @@ class ConvergentReplica : DataPlanePart {
   uint64_t descriptor_serial() const;  // The serial number of the range descriptor that this replica has applied.
   uint64_t actor() const { return actor_; }
   bool open() const;  // Whether the replica accepts reads and writes of its rows.
-  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or damaged one is not.
+  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or corrupt one is not.
   bool filled() const { return open() && control_ && control_->filled; }
   // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
   bool surveyed() const { return open() && control_ && surveyed_; }

@@ -26,7 +26,7 @@ struct AckGate {
   using Reach = std::array<LogIndex, kDurabilityNames.size()>;
 
   Durability mode = Durability::kQuorum;
-  uint32_t followers = 1;  // In kSemiSync, so many followers must have a write in memory.
+  uint32_t followers = 1;  // In kSemiSync, this many followers must have a write in memory.
   uint32_t limit_ms = 0;   // How long a write may wait for its durability. 0: the default of limit() holds.
 
   // Returns the durability that a reply waits for. `writes` is false for a command that has only seen a write.

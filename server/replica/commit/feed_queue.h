@@ -1,6 +1,6 @@
-// What the leader of a range knows of the changes that wait for the stream of its keyspace's feed
-// (docs/design/replication.md#change-feeds). It adds the events of each log entry to that entry, as rows of the range's
-// queue.
+// The leader's queue of change events that have not reached the feed's stream yet
+// (docs/design/replication.md#change-feeds). Events are stored as rows, in the same log entry as their writes. After a
+// split or merge, a range also inherits the queues of its parents.
 #pragma once
 
 #include <array>
@@ -30,7 +30,7 @@ struct ReplicaState;
 // Thread safety: on the range loop.
 class FeedQueue {
  public:
-  // What the next kTakeCommand is to do.
+  // The position from which the publisher reads its next page, with a kTakeCommand.
   struct Turn {
     uint64_t feed = 0;
     feeds::QueueName queue = {};
@@ -41,8 +41,8 @@ class FeedQueue {
   };
   struct Facts {
     uint64_t lag_ms = 0, bytes = 0;
-    bool lags = false;         // An operator should know.
-    bool has_dropped = false;  // The queue was dropped for a gap some minutes ago at most.
+    bool lags = false;         // The lag is large enough for a health warning.
+    bool has_dropped = false;  // In the last five minutes, the queue has overflowed and was replaced by a gap marker.
     std::string trouble = {};  // The error of the last step, if it has failed.
   };
 
@@ -51,11 +51,11 @@ class FeedQueue {
   FeedQueue(const FeedQueue&) = delete;
 
   const Feed& feed() const { return feed_; }
-  bool is_current() const;  // False: follow() has something to do.
+  bool is_current() const;  // False: the feed's settings have changed, and follow() must be called.
   void follow();            // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
   // Takes the feed's events out of the notices of a command whose effects are in the next log entry.
   void capture(Notices& notices);
-  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most so many bytes.
+  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most this many bytes.
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
   void seal(std::string& payload);
   // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
@@ -71,20 +71,22 @@ class FeedQueue {
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
   Turn next_turn() const;  // Requires: prepare() has returned true, and the feed is on.
-  // False: nothing is left to publish.
+  // Reports the page that was read. False: nothing is left to publish.
   bool took(const Turn& turn, const feeds::Page& page);
-  // `following` is the page behind `page`, if a kTakeCommand for `turn.undeleted` has brought it meanwhile.
+  // Reports that `page` is in the stream. `following` is the next page, if it was read meanwhile.
   void published(const Turn& turn, const feeds::Page& page, std::string following);
-  // `error` is empty after a success. Publishing and tending fail independently.
+  // Records the result of a step. `error` is empty after a success. Publishing and stream maintenance fail
+  // independently.
   void note_outcome(bool of_maintenance, std::string_view error);
-  bool maintains_stream() const;  // The first range of the keyspace does.
+  // Whether this range creates and trims the stream, as the keyspace's first range does.
+  bool maintains_stream() const;
   Facts facts() const;
   // Returns a description of the first broken invariant, or null if all hold. Only the simulator calls this, after
   // every iteration of a node's event loop.
   [[nodiscard]] const char* check_invariants() const;
 
   bool is_everywhere = false;    // The publisher has seen that all ranges of the keyspace have the feed.
-  std::set<uint64_t> told_ends;  // The streams of these EndedFeeds have their last entry.
+  std::set<uint64_t> told_ends;  // The ids of the ended feeds whose streams have got their final entry.
   std::string next_page;         // The encoded page that the next step publishes, if it was taken ahead.
 
  private:
@@ -95,7 +97,8 @@ class FeedQueue {
 
   struct Queue {
     feeds::QueueName name;
-    uint64_t bytes = 0;  // This is for an inherited queue. The other half of a split may have published some of them.
+    // The estimated size of an inherited queue. The other half of a split may have published part of it.
+    uint64_t bytes = 0;
   };
 
   static bool may_bring_events(const CommandSpec& spec);
@@ -126,7 +129,8 @@ class FeedQueue {
   Stored stored_ = Stored::kUnknown;
   std::vector<Queue> queues_;
   std::vector<std::string> void_prefixes_;  // The next save() deletes these rows of earlier feeds and ranges.
-  uint64_t bytes_ = 0, saved_bytes_ = 0;    // The size of the own queue. A change of leaders may lose a little of it.
+  // The size of the range's own queue, now and as last saved. A new leader starts from the saved size.
+  uint64_t bytes_ = 0, saved_bytes_ = 0;
   uint64_t inherited_bytes_ = 0, saved_inherited_bytes_ = 0;  // The size of the other queues.
   uint64_t dropped_ms_ = 0;
   uint8_t saved_flags_ = 0;

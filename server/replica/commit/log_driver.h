@@ -43,11 +43,11 @@ class LogDriver {
   // Returns the index of the new entry. None: it is certainly not in the log. Call carry_out() afterwards.
   std::optional<LogIndex> propose(Instant now, consensus::Proposal proposal);
   // Carries out the output of the core, and the output that follows from that, until there is none. A nested call does
-  // nothing, because the outer call goes on.
+  // nothing, because the outer call continues.
   void carry_out();
 
-  // Has the shared log write the entries of this replica again at its end. False: nothing was written.
-  // Requires: no snapshot is being installed, since the shared log then has its mark, and the core the older entries.
+  // Appends this replica's entries to the shared log again, so that old segments can be deleted. False: nothing was
+  // written. Requires: no snapshot is being installed, because the core's entries would then be outdated.
   bool rewrite_entries();
 
   void rest();  // Frees the buffers of an idle replica.

@@ -1,4 +1,4 @@
-// Says how many copies of a range must have room for its writes. Pure.
+// Says how many replicas of a range must be able to store a write for it to commit. Pure.
 #pragma once
 
 #include <algorithm>

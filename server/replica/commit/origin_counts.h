@@ -1,4 +1,4 @@
-// Counts the commands of a range by the node whose client has sent them, so that its leader can follow them. Pure.
+// Counts the commands of a range by the node that received them, so that the leadership can move to the clients. Pure.
 #pragma once
 
 #include <algorithm>
@@ -11,8 +11,8 @@
 namespace cairn::server {
 
 struct OriginCounts {
-  uint64_t own = 0;                                // The commands of this node's clients that stay where they are.
-  uint64_t own_by_map = 0;                         // Those of its clients that go where the slot map sends them.
+  uint64_t own = 0;                                // Commands of local clients that do not follow redirections.
+  uint64_t own_by_map = 0;                         // Commands of local cluster clients, which follow the slot map.
   std::vector<std::pair<NodeId, uint64_t>> peers;  // The commands that other nodes have sent, sorted by node.
 
   // The calls that nodes make for themselves do not count. `for_client` marks one that stands for a blocked client.

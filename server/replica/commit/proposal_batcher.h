@@ -64,8 +64,8 @@ class ProposalBatcher {
   void propose_open(Task when_applied = {});  // Proposes the open batch, unless it is empty or has to wait.
   // Proposes an entry without effects that tells the replicas the time, unless another entry is on its way.
   void propose_time();
-  // True: effects that were evaluated under this fence may enter the log now. A command on the loop need not ask,
-  // because its effects join the open batch in the moment of its evaluation. All other effects must.
+  // Whether effects may still enter the log that were evaluated while the import `evaluated_under` (or none) was
+  // active. Background commands and transactions must check this, because an import may have begun or ended since.
   bool admits_effects(uint64_t evaluated_under) const;
   // Proposes the effects of a long command as an entry of their own. `in_log` becomes true as soon as the log has taken
   // them, before any reply leaves. Requires: the open batch is empty.

@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 // The time is that of the wall clock, unless the range is ahead of it because a clock was ahead or has stepped back.
-// Then the time goes on from the newest stamp at four fifths of the pace of the monotonic clock. So it neither stands
+// Then the time continues from the newest stamp at four fifths of the pace of the monotonic clock. So it neither stands
 // still nor stays ahead: it meets the wall clock after five times the difference. Pure.
 class RangeClock {
  public:
@@ -22,8 +22,8 @@ class RangeClock {
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > goes_on(now)) restart(stamp_ms, now);
   }
-  // A follower reports the stamp of an entry that it has applied. Its time goes on from that stamp, so that the amounts
-  // by which the replicas' clocks are ahead do not add up.
+  // A follower reports the stamp of an entry that it has applied. Its time continues from that stamp, so that the
+  // amounts by which the replicas' clocks are ahead do not add up.
   void followed(uint64_t stamp_ms, Instant now) {
     ahead_since_ = kNever;
     if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;

@@ -62,7 +62,7 @@ class ReplicaReplies {
  public:
   virtual ~ReplicaReplies() = default;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
-  // Tells the node of a forwarded command that it stands in a queue that moves, so that the node goes on waiting. The
+  // Tells the forwarding node that its command is in a queue that makes progress, so that it does not time out. The
   // host calls no replica inside this call.
   virtual void still_queued(const ReplyTarget& target) = 0;
   // Hands a command that certainly had no effect here to whoever leads now. Calls come in the order of arrival.
@@ -90,8 +90,8 @@ class ReplicaAdmission {
   virtual void wrote(Replica& replica, size_t bytes) = 0;
 };
 
-// Gives a replica its turns and its log, and takes its events. ReplicaDriver implements it.
-// Thread safety of all three interfaces: on the range loop.
+// The node as a replica sees it: scheduling, the shared log, the network, and a receiver for its events. ReplicaDriver
+// implements it. Thread safety of all three interfaces: on the range loop.
 class ReplicaHost {
  public:
   virtual ~ReplicaHost() = default;
@@ -118,8 +118,8 @@ class ReplicaHost {
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
-  // Reports that changes may wait for the stream of the range's feed, and with `maintains_stream` that this range looks after that
-  // stream. The host calls no replica inside this call.
+  // Wakes the publisher of the range's change feed. With `maintains_stream`, this range also creates and trims the
+  // feed's stream. The host calls no replica inside this call.
   virtual void publish_feed(RangeId range, bool maintains_stream) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
   virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
@@ -127,7 +127,7 @@ class ReplicaHost {
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
   virtual void marked(Replica& replica, uint64_t cut) = 0;
-  // Reports that the replica's keyspace followed an import or a restore at this index of the system range.
+  // Reports that an import or restore had locked the replica's keyspace as of this index of the system range.
   virtual void heard_of_fence(Replica& replica, LogIndex system_index) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;

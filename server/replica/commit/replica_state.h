@@ -27,11 +27,11 @@ class Tablet;
 
 namespace cairn::server {
 
-// How the present leadership has begun. A feed needs this to tell whether a failover may have taken writes back.
+// How the current leadership has begun. A feed needs this to tell whether a failover may have taken writes back.
 struct Succession {
   Term asked_in = {};         // The leader of this term has asked the replica to take over.
   bool was_asked = false;     // The leadership stems from such a request.
-  bool is_unsettled = false;  // The log had an earlier leader, and the feed has not drawn its conclusion yet.
+  bool is_unsettled = false;  // There was an earlier leader, and the feed has yet to decide on a gap marker.
 };
 
 struct ReplicaState {
@@ -72,7 +72,7 @@ struct ReplicaState {
   RangeClock clock = {};
   Retention retention = {};
   KeyUses uses = {};
-  std::weak_ptr<ExpiringKeys> expiring_keys = {};  // The keyspace's evictor owns them, if it needs them.
+  std::weak_ptr<ExpiringKeys> expiring_keys = {};  // The list of keys with a TTL, if the keyspace's evictor keeps one.
   Intents intents{shape.keyspace_id};
   DueKeys due_keys{*this};
   Succession succession = {};

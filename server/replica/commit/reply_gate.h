@@ -128,7 +128,7 @@ class ReplyGate {
   struct Leftovers {
     std::vector<Unfinished> again;  // These commands go to the next leader.
     std::vector<Reply> done;        // These replies are known to be right, and are delivered.
-    // These clients get INDETERMINATE: their writes may still commit, or may never get their copies.
+    // These clients get INDETERMINATE: their writes may still commit, or may never reach enough replicas.
     std::vector<ReplyTarget> unknown;
     // These commands had no effect. They get an error, because a second run would come after later writes of their
     // client.
@@ -173,13 +173,13 @@ class ReplyGate {
   void open();    // Delivers the replies that have reached their durability.
   void expire();  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
-  bool awaits_copies() const;  // True: some write needs more copies than its commit proves.
+  bool awaits_copies() const;  // True: some write needs more replicas than its commit does.
   // The newest entry that a reply or a read may have shown. With a weak durability it may not be committed yet.
   LogIndex answered_index() const { return answered_index_; }
   size_t rounds() const { return rounds_.size(); }
 
-  // Takes the waiting replies out of the gate. With `same_term` this node goes on leading, so the replies of committed
-  // writes stay until those have their copies.
+  // Takes the waiting replies out of the gate. With `same_term` this node continues leading, so the replies of
+  // committed writes stay until those have their copies.
   Leftovers end_leadership(bool same_term);
   void answer(Leftovers& left);  // Hands on the commands that run again, and then answers all others.
 
@@ -232,7 +232,7 @@ class ReplyGate {
   size_t last_replies_ = 0;     // How many replies the previous batch had. open_ reserves room for as many.
   LazyQueue<Batch> proposed_;
   LazyQueue<Batch> unapplied_;  // Committed batches whose reply waits for applied().
-  LazyQueue<Batch> short_;      // Committed batches whose replies wait for more copies.
+  LazyQueue<Batch> short_;      // Committed batches whose replies wait for more replicas.
   // The replies that wait only for a check of leadership (read round), by the number of that check.
   std::map<uint64_t, std::vector<Reply>> rounds_;
 };

@@ -1,4 +1,4 @@
-// Evaluates a command with many arguments or many rows on a background thread, while other commands go on.
+// Evaluates a command with many arguments or many rows on a background thread, while other commands continue.
 //
 // Invariant: all earlier writes to its keys are applied before it begins, and it reads a pinned state of the tablet. If
 // it writes, no other command uses the keys that it names until it is done. Its effects become visible with one log
@@ -100,14 +100,14 @@ class DetachedCommand final : private RowView, private BulkWriter {
   using RowView::listed_keys;
   // Whether the command tells subscribers something, which has to come in the order of the writes.
   bool sends_messages() const;
-  size_t feed_bytes() const;  // Its events for a feed add at most so much to its log entry.
+  size_t feed_bytes() const;  // An upper bound for the bytes that feed events add to the log entry.
   // The keys that the evaluation has declared with use_key().
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
   bool take_index_work() { return index_updater_.take_left_work(); }
-  uint64_t fence() const { return facts_.retention.import; }  // The fence under which the command is evaluated.
+  uint64_t fence() const { return facts_.retention.import; }  // The import that was active at the evaluation, or 0.
   uint64_t last_version() const { return last_version_; }
   // The operations of the command's last log entry, preceded by room for the entry's header.
   storage::WriteBatch& effects() { return effects_; }
@@ -159,7 +159,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
   }
 
-  WorkMemory memory_;  // It comes first, so its turn ends after all that it counts.
+  WorkMemory memory_;  // Declared first, so that the reservation outlives the memory that it accounts for.
   const OwnedCommand command_;
   const Facts facts_;
   const ReplicaOptions options_;

@@ -149,7 +149,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   // A new collection keeps its version while its chunks are written. After a fetch it gets the same one again, so that
   // it asks for the same rows.
   if (!chunks || committed_.misses()) version_counter_ = counter;
-  // Only the outcome kNeedsChunks has a use for the long strings, and an idle range would keep them for ever.
+  // Only the outcome kNeedsChunks has a use for the long strings, and an idle range would keep them forever.
   if (status == EvalStatus::kRefused || committed_.misses() || work.exceeded()) wanted_chunks_.clear();
   if (status == EvalStatus::kRefused) return result;
   reply.give_back(reply_start);

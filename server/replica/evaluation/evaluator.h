@@ -41,7 +41,7 @@ struct EvaluationState {
   std::optional<std::string> overdue;
   MemoryReservation turn;  // The memory that the command has been given for its evaluations.
 
-  // Makes the next evaluation fetch its rows anew, and take its own time.
+  // Makes the next evaluation fetch its rows again, and take its own time.
   void forget_rows() {
     fetched.clear();
     rounds = 0;
@@ -56,14 +56,14 @@ struct Evaluation {
     kNeedsChunks,  // Long strings must be in the log first. Evaluator::take_chunks() has them.
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
-    kNeedsMemory,  // The command must wait for a turn of Evaluator::memory().wanted_bytes().
+    kNeedsMemory,  // The memory budget must first grant Evaluator::memory().wanted_bytes().
     kWouldWrite,   // The command may not write, but has to, as a read of an expired key does.
   };
   Outcome outcome = Outcome::kReplied;
   size_t effect_bytes = 0;    // The bytes that the command has added to the open batch.
   uint64_t seen_batch = 0;    // The newest batch whose pending effects the reply depends on, or 0.
   bool wrote = false;         // The command has written, even if that was undone.
-  bool has_turn = false;      // The caller must take the turn out of Evaluator::memory().
+  bool has_turn = false;      // Evaluator::memory() holds a reservation, which the caller must take over.
   DatabaseSet databases = 0;  // The databases that the command has used.
   KeyLookups lookups;
 };
@@ -81,7 +81,7 @@ class Evaluator final : private RowView, private LeaderDuties {
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
     std::function<bool(std::string_view key)> may_use;  // Says whether the running command may use a key.
     std::function<bool()> may_list;                     // Says whether a listing sees all writes that it has to see.
-    uint64_t &script_us, &evaluation;  // Counters of the replica, which go on from one evaluator to the next.
+    uint64_t &script_us, &evaluation;  // Counters of the replica, which continue from one evaluator to the next.
     const KeyUses* uses = nullptr;
   };
 
@@ -141,7 +141,7 @@ class Evaluator final : private RowView, private LeaderDuties {
 
   using RowView::set_retention;
   indexing::VectorCache* vectors() override { return &vector_cache_; }
-  void set_level(uint32_t of_cluster) { level = of_cluster; }  // It begins with the first level.
+  void set_level(uint32_t of_cluster) { level = of_cluster; }  // The cluster level is kFirstLevel until this is called.
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
@@ -216,10 +216,10 @@ class Evaluator final : private RowView, private LeaderDuties {
   uint64_t version_counter_ = 0;
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;
-  std::optional<Instant> scripts_began_;  // When the scripts of the present evaluation began.
-  std::optional<Duration> scripts_end_;   // The processor time of the thread at which they have to leave the loop.
+  std::optional<Instant> scripts_began_;  // When the scripts of the current evaluation began.
+  std::optional<Duration> scripts_end_;   // The CPU time of the thread at which they have to leave the loop.
 
-  // The number of the present evaluation. All members below belong to that evaluation.
+  // The number of the current evaluation. All members below belong to that evaluation.
   uint64_t& evaluation_ = setting_.evaluation;
   uint64_t now_ms_ = 0;
   EvaluationState* state_ = nullptr;

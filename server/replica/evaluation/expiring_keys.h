@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-inline constexpr size_t kExpiryValueBytes = 10;       // So much of a meta row tells its expiry.
+inline constexpr size_t kExpiryValueBytes = 10;       // The expiry lies within this many leading bytes of a meta row.
 uint64_t expiry_in_meta_row(std::string_view value);  // 0: the key never expires.
 
 // One walk through the range fills the list, and the entries that the replica applies keep it up to date.

@@ -16,7 +16,7 @@ struct LongString {
   uint64_t owner = 0;  // The version of the element's collection. 0: the value is a string key.
   std::string bytes = {};
   uint64_t version = kChunksToCome;
-  uint64_t proposed = 0;  // So many bytes have been put into batches.
+  uint64_t proposed = 0;  // This many bytes have been put into batches.
   bool used = false;      // The last evaluation of the command has asked for this version.
   bool complete() const { return proposed == bytes.size(); }
   std::string rows_prefix() const;

@@ -16,7 +16,7 @@ class PendingEffects {
   // Returns the batch for the next log entry. Commands do not see an operation that is added to it and not to the
   // overlay.
   storage::WriteBatch& open_batch() {
-    if (batch.bytes().empty()) put_u64(batch.mutable_bytes(), 0);  // for DataEntry::finish()
+    if (batch.bytes().empty()) put_u64(batch.mutable_bytes(), 0);  // Space for the header of the DataEntry.
     return batch;
   }
   void reserve_batch() { batch.mutable_bytes().reserve(batch_bytes_expected_); }

@@ -15,7 +15,7 @@ struct ReplicaOptions : RowLimits {
   // sixteenth of the budget, connections that wait for replies are not read from.
   uint64_t waiting_bytes_max = 192u << 20;
   uint64_t catchup_bytes = 16u << 20;            // So much log is kept in memory for followers that are behind.
-  uint64_t snapshot_catchup_bytes = 128u << 20;  // So much log is kept while a follower receives a snapshot.
+  uint64_t snapshot_catchup_bytes = 128u << 20;  // This much log is kept while a follower receives a snapshot.
   uint64_t whole_bytes_max = 1u << 20;           // Longer strings are replicated and kept in chunks.
   uint32_t chunk_bytes = 64u << 10;
   size_t bulk_piece_bytes = 64u << 10;  // The size of the pieces in which BulkRows enter the log.
@@ -26,11 +26,11 @@ struct ReplicaOptions : RowLimits {
   uint64_t applied_whole_max = 2u << 20;  // Entries with more bytes are applied in parts.
   // One event loop iteration applies this many operations of an entry that is applied in parts.
   size_t operations_at_once = 4096;
-  // The rows of a collection with fewer members are not prefetched, because they stay in the processor's caches.
+  // The rows of a collection with fewer members are not prefetched, because they stay in the CPU's caches.
   uint64_t hinted_members_min = 4096;
   // The most rows and pages that the coordinator of a transaction asks for in one request.
   uint32_t origin_rows_max = UINT32_MAX;
-  // A script across ranges runs so many times with guesses for missing rows. Its later runs wait for them.
+  // A script across ranges runs this many times with guesses for missing rows. Its later runs wait for them.
   uint32_t guessing_runs = 3;
   // A larger queue of a feed is dropped for a gap if its stream is broken. The backlog at which writes wait for a
   // healthy stream is a small share of this.

@@ -52,7 +52,7 @@ struct WaitingCommand {
   bool lists_keys = false;      // A run of the command has listed keys.
   bool met_lock = false;        // The command is already counted in the metric of lock waits.
   // Further keys that the command needs because of compaction rules of time series, or of the patterns of SORT. It
-  // holds them beside the keys that it names.
+  // holds them besides the keys that it names.
   KeyNames partners;
   uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
   MemoryReservation fetched_memory;  // Counts the rows that were fetched for the command, if they are many.

@@ -36,7 +36,7 @@ class WriteReceipts {
   // For a longer reply, the receipt says only that the write was applied.
   static constexpr size_t kReplyMax = 1U << 20U;
   static constexpr size_t kIdleReplyMax = 1024;  // A write that has changed nothing gets no receipt for a longer reply.
-  static constexpr size_t kTermsMax = 16;        // The last entry of so many terms is remembered.
+  static constexpr size_t kTermsMax = 16;        // The last entry of this many terms is remembered.
 
   struct Answer {
     WriteStatus finding = WriteStatus::kNotApplied;

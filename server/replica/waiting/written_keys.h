@@ -23,7 +23,8 @@ class WrittenKeys {
 
   // `key_prefix` is what all rows of the key begin with. Keys of one name count as one, whatever their databases are.
   void note(std::string_view key_prefix);
-  // Notes rows of the key that nobody sees yet. They fail a run that has used the key, but no listing.
+  // Notes staged rows of the key, which are not visible yet. They invalidate a run that used the key, but not one that
+  // only listed keys.
   void note_staged(std::string_view key_prefix);
   bool was_written(std::string_view key_prefix, Run run) const;
   bool any_was_written(Run run) const { return last_write_ >= run; }

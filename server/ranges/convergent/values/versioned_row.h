@@ -24,14 +24,14 @@ std::string encode_row(const consensus::Versioned& state);
 // An empty row stands for a key that was never written.
 std::optional<consensus::Versioned> decode_row(std::string_view row);
 uint64_t newest_time_of(std::string_view row);
-// The time from which the key is deleted or expired. 0: it lives for ever.
+// The time from which the key is deleted or expired. 0: it lives forever.
 uint64_t dead_since_ms(std::string_view row);
 
 // The time from which the row may be purged: the key is deleted or expired, and all its timestamps lie in the past, so
 // the purge pushes no logical clock ahead. 0: never.
 uint64_t purgeable_from_ms(std::string_view row);
 std::string emptied_row(std::string_view row);  // Turns the row of a dead key into a deletion of all that it holds.
-// Returns what a removed replica with the row `own` sends to the present replicas, whose row is `theirs`. Values from
+// Returns what a removed replica with the row `own` sends to the current replicas, whose row is `theirs`. Values from
 // before `since_ms` that they lack are left out, because they have deleted those. Empty: there is nothing to send.
 std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint64_t since_ms);
 
