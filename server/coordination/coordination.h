@@ -27,8 +27,8 @@ class Coordination : DataPlanePart {
 
   // At the end of an event loop iteration, the data plane calls resolve_blocking_intents() once, send_round() before
   // and after each pass over the replicas, and end_turn() last.
-  void begin_rounds() { transactions_.end_turn(); }
-  void send_round() { pub_sub_.send_homewards(); }
+  void resolve_blocking_intents() { transactions_.end_turn(); }
+  void send_round() { pub_sub_.send_to_home_ranges(); }
   void end_turn() { pub_sub_.end_turn(); }
   void tick(Instant now);
   // Ends transactions and exports. Call it before the replicas stop, so that their rerouted commands start no new ones.

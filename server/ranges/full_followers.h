@@ -27,8 +27,8 @@ class FullFollowers : DataPlanePart {
  private:
   using Key = std::pair<RangeId, NodeId>;
 
-  bool lacks_room(const Key& key, Instant now) const;
-  void help(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now);
+  bool is_disk_full(const Key& key, Instant now) const;
+  void take_next_step(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now);
 
   NodeStorage& storage_;
   Ranges& ranges_;

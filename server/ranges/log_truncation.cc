@@ -36,7 +36,7 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   }
 }
 
-void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
+void LogTruncation::truncate_follower_logs(const std::vector<RangeId>& pinning) {
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
     if (replica != nullptr && replica->core().role() != consensus::Role::kLeader)
@@ -46,8 +46,8 @@ void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
 
 // After a restart, the gap between the tablet and the shortened log still shows that the replica is corrupt. The
 // waiting time counts from the corruption. If it counted from when the log is too large, the disk could fill meanwhile.
-void LogTruncation::shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
-                                    const NodeState& node, Instant now) {
+void LogTruncation::truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
+                                          const NodeState& node, Instant now) {
   const auto may_shorten = [&](RangeId range) {
     Replica* replica = ranges_.find(range);
     return replica != nullptr && replica->core().damaged() && !replica->applier().changes_tablet() &&

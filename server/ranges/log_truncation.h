@@ -28,11 +28,11 @@ class LogTruncation {
   void tick(const std::vector<RangeId>& pinning);
   // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
   // drop the flushed entries that they have kept for the case that they lead next.
-  void shorten_followed(const std::vector<RangeId>& pinning);
+  void truncate_follower_logs(const std::vector<RangeId>& pinning);
   // `pinning` names the ranges that keep the shared log too large. A corrupt replica among them cannot flush. It drops
   // its applied entries once the range has been able to do without it for a while. Every tick has to call this.
-  void shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning, const NodeState& node,
-                       Instant now);
+  void truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
+                             const NodeState& node, Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
   // snapshot, so their unapplied entries are written again at its end. True: the log has new records.
   bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);

@@ -88,7 +88,8 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   options.classify = &classify_row;
   options.has_weight = &row_has_weight;
   options.families = row_families();
-  options.keeps_expired = true;  // This is the safe default until follow_times() has applied the keyspace's settings.
+  options.keeps_expired =
+      true;  // This is the safe default until apply_time_settings() has applied the keyspace's settings.
   CAIRN_TRY(auto opened,
             storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
   storage_.adopt(std::move(opened));
@@ -104,9 +105,9 @@ void RangeStore::tick(Instant now) {
   const uint64_t budget = node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0;
   const uint64_t room = node_host_.room_without(0);
   log_truncation_.tick(log.pinning_groups(budget));
-  log_truncation_.shorten_followed(log.pinning_groups(room));
+  log_truncation_.truncate_follower_logs(log.pinning_groups(room));
   const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
-  log_truncation_.shorten_damaged(repairs_.damaged(), pinning, node_, now);
+  log_truncation_.truncate_corrupt_logs(repairs_.damaged(), pinning, node_, now);
   if (log_truncation_.rewrite_stuck(pinning, now)) log.flush();
   if (!log.has_room()) log.flush();  // Makes the log check for free space again.
 }
@@ -138,9 +139,9 @@ void RangeStore::peer_lost(const PeerLoss& loss) {
 // ---- replicas ----
 
 void RangeStore::replica_added(Replica& replica) {
-  follow_times(replica);
-  if (!is_default(replica.keyspace())) follow_keyspace(replica);
-  follow_durability(replica);
+  apply_time_settings(replica);
+  if (!is_default(replica.keyspace())) apply_storage_settings(replica);
+  apply_durability(replica);
 }
 
 void RangeStore::replica_removed(RangeId range) {
@@ -150,13 +151,13 @@ void RangeStore::replica_removed(RangeId range) {
 
 void RangeStore::snapshot_installed(const Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
-  if (repairs_.mended(replica.range())) repairs_.count_mended(replica.range());
+  if (repairs_.mended(replica.range())) repairs_.count_repaired(replica.range());
   if (replica.range() == kSystemRange) node_host_.system_replaced();
 }
 
 void RangeStore::renew(RangeId range) {
   if (ranges_.find(range)->applier().changes_tablet()) return;
-  repairs_.count_mended(range);
+  repairs_.count_repaired(range);
   ranges_.destroy(range);
 }
 
@@ -165,7 +166,7 @@ void RangeStore::renew(RangeId range) {
 void RangeStore::directory_changed() {
   ranges_.stir();
   if (node_.directory_loaded) {
-    for (const auto& [id, replica] : ranges_.all()) follow_durability(*replica);
+    for (const auto& [id, replica] : ranges_.all()) apply_durability(*replica);
   }
   if (node_.directory_loaded && keyspaces_ != node_.directory.keyspaces()) {
     const bool first = std::exchange(keyspaces_, node_.directory.keyspaces()).empty();
@@ -189,7 +190,7 @@ void RangeStore::options_changed() {
 
 void RangeStore::follow_keyspaces() {
   // Set the time windows first, because a new strategy picks a compaction at once.
-  for (const auto& [id, replica] : ranges_.all()) follow_times(*replica);
+  for (const auto& [id, replica] : ranges_.all()) apply_time_settings(*replica);
   const storage::StrategyKind wanted = node_.compaction_strategy();
   storage::Tablet* system = storage_.store().find(kSystemRange);
   if (storage_.store().strategy() != wanted) storage_.store().set_strategy(wanted);
@@ -200,15 +201,15 @@ void RangeStore::follow_keyspaces() {
   if (system != nullptr) system->set_compression(node_.options.store.compression);
   if (node_.directory.keyspaces().size() == 1) return;
   for (const auto& [id, replica] : ranges_.all()) {
-    if (!is_default(replica->keyspace())) follow_keyspace(*replica);
+    if (!is_default(replica->keyspace())) apply_storage_settings(*replica);
   }
 }
 
-void RangeStore::follow_durability(Replica& replica) {
+void RangeStore::apply_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
 }
 
-void RangeStore::follow_times(Replica& replica) {
+void RangeStore::apply_time_settings(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = host_.import_for(replica);
   // With a feed, DueKeys::protect_from_compaction() decides again at the next entry.
@@ -219,7 +220,7 @@ void RangeStore::follow_times(Replica& replica) {
 }
 
 // Applies the keyspace's storage settings. Without them, a tablet uses those of the keyspace `default`.
-void RangeStore::follow_keyspace(Replica& replica) {
+void RangeStore::apply_storage_settings(Replica& replica) {
   replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
   replica.tablet().set_compression(node_.compression(replica.keyspace()));
 }

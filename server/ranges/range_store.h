@@ -63,9 +63,9 @@ class RangeStore : DataPlanePart {
   SplitsAndMerges& splits_and_merges() { return splits_and_merges_; }
 
  private:
-  void follow_keyspace(Replica& replica);
-  void follow_times(Replica& replica);
-  void follow_durability(Replica& replica);
+  void apply_storage_settings(Replica& replica);
+  void apply_time_settings(Replica& replica);
+  void apply_durability(Replica& replica);
 
   const DataPlaneEnvironment& env_;
   DataPlaneHost& node_host_;

@@ -81,7 +81,7 @@ bool Ranges::established(const Replica& replica) const {
 void Ranges::attend(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
 
 // Even an idle leader needs ticks if it has to return the leadership to the range's preferred node.
-bool Ranges::needs_turns(const Replica& replica) const {
+bool Ranges::needs_ticks(const Replica& replica) const {
   if (!replica.idle()) return true;
   const RangeId range = replica.range();
   return range != kSystemRange && replica.leads() && node_.directory.owner(range) != node_.identity.node;
@@ -101,7 +101,7 @@ void Ranges::tick() {
   if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
   for (auto at = attended_.begin(); at != attended_.end();) {
     Replica& replica = *find(at->first);
-    const bool rests = !std::exchange(at->second, false) && !needs_turns(replica);
+    const bool rests = !std::exchange(at->second, false) && !needs_ticks(replica);
     if (rests) replica.log_driver().rest();
     at = rests ? attended_.erase(at) : std::next(at);
   }
@@ -218,7 +218,7 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
   return &add(range, id, std::move(state), *tablet);
 }
 
-bool Ranges::may_make(const sharding::RangeDescriptor& range) const {
+bool Ranges::may_create_replica(const sharding::RangeDescriptor& range) const {
   const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
   // An eventually consistent replica may be recreated after its removal, because it counts for no quorum until it is
   // filled.
@@ -231,7 +231,7 @@ void Ranges::record(const sharding::RangeDescriptor& range) {
   storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
 }
 
-void Ranges::add_born(const sharding::RangeDescriptor& range, Birth birth) {
+void Ranges::add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth) {
   storage::Tablet& tablet = *storage_.store().find(range.id);
   consensus::RecoveredState state;
   state.start_index = state.applied = range.begins_at;
@@ -266,7 +266,7 @@ void Ranges::campaign(RangeId range, Instant until) {
 // Creates the local replica for a descriptor that the system range has applied. Does nothing if the log already has a
 // record or a tombstone of that replica.
 Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
-  if (!may_make(row) || splits_and_merges_.makes(row)) return {};
+  if (!may_create_replica(row) || splits_and_merges_.makes(row)) return {};
   // If the parent range is here, its split will create this replica without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
@@ -296,7 +296,7 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
 Result<bool> Ranges::prepare_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node_.directory.ranges()) {
-    if (!row.is_first() || !may_make(row)) continue;
+    if (!row.is_first() || !may_create_replica(row)) continue;
     if (storage_.store().find(id) == nullptr) ranges.push_back(id);
     if (ranges.size() == kReplicasATurn) break;
   }
@@ -335,7 +335,7 @@ bool Ranges::is_named(const Replica& replica, const sharding::RangeDescriptor& r
 
 // Whether the replica can be removed. The directory lists a replica until the range has committed a configuration
 // without it.
-bool Ranges::is_needless(const Replica& replica) const {
+bool Ranges::is_obsolete(const Replica& replica) const {
   if (replica.range() == kSystemRange) return false;
   const auto& cluster = node_.directory.cluster();
   if (node_.directory.deleted(replica.keyspace()) || (cluster && cluster->dropped.contains(replica.range())))
@@ -366,7 +366,7 @@ void Ranges::destroy_all(std::span<const RangeId> ranges) {
     attended_.erase(range);
     heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
   }
-  follow_shapes();
+  rebuild_range_map();
   for (const auto& replica : leaving) {
     const RangeId range = replica->range();
     replica->abandon();
@@ -403,7 +403,7 @@ void Ranges::reconcile() {
   reconciled_ = node_.directory.ranges_version();
   std::vector<RangeId> needless;
   for (const auto& [id, replica] : replicas_) {
-    if (!is_needless(*replica)) {
+    if (!is_obsolete(*replica)) {
       forget_removed(*replica);
     } else if (replica->applier().changes_tablet()) {
       reconciled_ = 0;
@@ -422,7 +422,7 @@ void Ranges::reconcile() {
   const bool more = prepared && *prepared;
   for (const auto& [id, row] : node_.directory.ranges()) {
     const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
-    if (late && may_make(row)) return shapes_changed();
+    if (late && may_create_replica(row)) return shapes_changed();
     const auto created = create(row);
     if (created) continue;
     reconciled_ = 0;
@@ -430,16 +430,16 @@ void Ranges::reconcile() {
     return storage_.env().fatal(
         with_context(created.error(), fmt::format("creating the replica of range {}", id.value)));
   }
-  follow_shapes();
+  rebuild_range_map();
 }
 
 void Ranges::shapes_changed() {
-  follow_shapes();
+  rebuild_range_map();
   reconciled_ = 0;
   loop_.run_later([this] { reconcile(); });
 }
 
-void Ranges::follow_shapes() {
+void Ranges::rebuild_range_map() {
   std::vector<const sharding::RangeDescriptor*> shapes;
   for (const auto& [id, replica] : replicas_) {
     if (!replica->blank() && replica->shape().generation > 1) shapes.push_back(&replica->shape());

@@ -97,11 +97,11 @@ class Ranges : DataPlanePart {
 
   // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
   // in the way.
-  bool may_make(const sharding::RangeDescriptor& range) const;
+  bool may_create_replica(const sharding::RangeDescriptor& range) const;
   void record(const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   // Starts a replica whose tablet a split or merge has made.
-  void add_born(const sharding::RangeDescriptor& range, Birth birth);
+  void add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth);
   // A tablet that a split or merge has made does not know its number of keys at first. Until KeyCounter has counted
   // them, its entry here has the keys of its parents. After a split the left half stands for both.
   struct InheritedKeys {
@@ -113,7 +113,7 @@ class Ranges : DataPlanePart {
 
  private:
   // ranges_recovery.cc
-  Result<void> install_again(RangeId range, const storage::RecoveredGroup& group);
+  Result<void> resume_snapshot_install(RangeId range, const storage::RecoveredGroup& group);
   void recover_from_states(storage::LogRecovery& recovery);
   Result<void> recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
 
@@ -129,12 +129,12 @@ class Ranges : DataPlanePart {
   Result<bool> prepare_tablets();  // True: more tablets are to be made.
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
-  bool is_needless(const Replica& replica) const;
+  bool is_obsolete(const Replica& replica) const;
   void forget_removed(Replica& replica);
-  bool needs_turns(const Replica& replica) const;
+  bool needs_ticks(const Replica& replica) const;
   void destroy_all(std::span<const RangeId> ranges);
   void drop_tablets();
-  void follow_shapes();
+  void rebuild_range_map();
 
   NodeStorage& storage_;
   ReplicaHost& host_;

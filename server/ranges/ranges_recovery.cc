@@ -17,7 +17,7 @@ using storage::join_path;
 
 // Finishes a snapshot installation that a crash interrupted between its log record and the manifest edit. If the
 // snapshot is corrupt or gone, the replica is marked as corrupt and asks for another one.
-Result<void> Ranges::install_again(RangeId range, const storage::RecoveredGroup& group) {
+Result<void> Ranges::resume_snapshot_install(RangeId range, const storage::RecoveredGroup& group) {
   const std::string dir = incoming_snapshot_dir(storage_.paths().snapshots, group.snapshot_id);
   const auto install = [&]() -> Result<void> {
     CAIRN_TRY(const std::string bytes, storage::read_file(*storage_.env().fs, join_path(dir, "META")));
@@ -78,7 +78,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
   // The creation of this replica never finished.
   if (tablet == nullptr && !descriptor->is_first() && untouched && !recovery.set_aside) return {};
   if (group.snapshot_id != 0 && (tablet == nullptr || tablet->flushed().index < group.start.index)) {
-    CAIRN_TRY_VOID(install_again(id, group));
+    CAIRN_TRY_VOID(resume_snapshot_install(id, group));
   }
   CAIRN_TRY(tablet, storage_.store().create(id));
   if (tablet->flushed().index < group.start.index) {

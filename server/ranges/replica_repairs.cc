@@ -41,7 +41,7 @@ void ReplicaRepairs::tick() {
     snapshots_.ask(*replica, replica->core().leader());
   }
   for (const Replica* replica : ranges_.attended()) watch(*replica);
-  if ((log_damaged || !manifests_.empty()) && all_whole()) remove_leftovers();
+  if ((log_damaged || !manifests_.empty()) && all_repaired()) remove_leftovers();
 }
 
 std::vector<RangeId> ReplicaRepairs::damaged() const {
@@ -65,7 +65,7 @@ void ReplicaRepairs::watch(const Replica& replica) {
   if (core.suspect()) {
     suspect_.insert(replica.range());
   } else if (!suspect_.empty() && suspect_.erase(replica.range()) > 0) {
-    count_mended(replica.range());
+    count_repaired(replica.range());
   }
   if (!core.suspect() && !core.damaged()) return;
   const auto members = core.configuration().members();
@@ -80,7 +80,7 @@ void ReplicaRepairs::watch(const Replica& replica) {
                          node_.options.data_dir));
 }
 
-bool ReplicaRepairs::all_whole() const {
+bool ReplicaRepairs::all_repaired() const {
   if (!node_.directory_loaded || node_.directory.ranges().empty()) return false;
   const auto whole = [](const auto& entry) {
     return !entry.second->core().suspect() && !entry.second->core().damaged();
@@ -127,7 +127,7 @@ void ReplicaRepairs::remove_leftovers() {
                                     });
 }
 
-void ReplicaRepairs::count_mended(RangeId range) {
+void ReplicaRepairs::count_repaired(RangeId range) {
   counters_.repairs.add_owned();
   ++counters_of(range).repairs;
 }

@@ -37,11 +37,11 @@ class ReplicaRepairs : DataPlanePart {
   // True if the shared log was corrupt and has been replaced by a new one. Replicas that the new log does not know may
   // have existed in the old one.
   bool log_damaged = false;
-  void count_mended(RangeId range);
+  void count_repaired(RangeId range);
 
  private:
   void watch(const Replica& replica);
-  bool all_whole() const;
+  bool all_repaired() const;
   void remove_leftovers();
 
   NodeStorage& storage_;

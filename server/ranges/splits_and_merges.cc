@@ -37,7 +37,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
                             const storage::AppliedPosition& at) {
   auto [left, right] = sharding::after_split(order, at.index, at.term);
   // If the split is replayed after a repair, the right half may exist here already, or may have moved away.
-  const bool both = ranges_.may_make(right) && storage_.store().find(right.id) == nullptr;
+  const bool both = ranges_.may_create_replica(right) && storage_.store().find(right.id) == nullptr;
   storage::Reshape what{{left.id}, right.start_key, {child_of(left)}, at};
   if (both) {
     what.children.push_back(child_of(right));
@@ -53,7 +53,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
     if (both) {
       ranges_.inherited_keys()[parent.range()] = {right.generation, keys};
       ranges_.inherited_keys()[right.id] = {right.generation, {}};
-      ranges_.add_born(right, birth_of(right, parent.core()));
+      ranges_.add_from_split_or_merge(right, birth_of(right, parent.core()));
     }
     ranges_.shapes_changed();
     host_.touch(parent);
@@ -98,7 +98,7 @@ void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<
   const RangeId left = row.made_from[0].first, right = row.made_from[1].first;
   if (result) {
     merges_.erase(row.id);
-    ranges_.add_born(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
+    ranges_.add_from_split_or_merge(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
     ranges_.destroy(left);
     ranges_.destroy(right);
     ranges_.shapes_changed();

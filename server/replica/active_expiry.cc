@@ -25,7 +25,7 @@ bool ActiveExpiry::delete_due_keys(size_t keys_max) {
       batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
     batches_.propose_time();
   if (due.empty()) return more;
-  if (batches_.feed().holds_upkeep()) return true;
+  if (batches_.feed().throttles_expiry_and_eviction()) return true;
   const DueKeys::Batch batch = due.next_batch();
   std::vector<std::string_view> argv{kExpireDueCommand.name};
   argv.insert(argv.end(), batch.keys.begin(), batch.keys.end());

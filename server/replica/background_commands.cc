@@ -54,24 +54,25 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
 }
 
 // Tells the forwarding node once a second that a background read still waits, so that it does not time out. Such a read
-// has left the queues, so CommandRunner::reassure_peers() does not see it.
-void reassure_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
+// has left the queues, so CommandRunner::send_queue_keepalives() does not see it.
+void send_keepalives_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
   host.loop().run_after(kSecond, [&host, target, waiting] {
     if (waiting.expired()) return;
     host.replies().still_queued(target);
-    reassure_while(host, target, waiting);
+    send_keepalives_while(host, target, waiting);
   });
 }
 
 // Evaluates a read in the background, and again whenever it has had to wait for memory. `done` gets the last run.
-void evaluate_in_turn(ReplicaHost& host, const ReplyTarget& target, const std::shared_ptr<DetachedCommand>& command,
-                      const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
+void evaluate_when_memory_allows(ReplicaHost& host, const ReplyTarget& target,
+                                 const std::shared_ptr<DetachedCommand>& command,
+                                 const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
   const auto evaluated = [&host, target, command, done] {
     const WorkMemory& memory = command->counted_memory();
     if (!memory.must_wait()) return done(command);
-    if (target.kind == ReplyTarget::Kind::kPeer) reassure_while(host, target, command);
+    if (target.kind == ReplyTarget::Kind::kPeer) send_keepalives_while(host, target, command);
     const auto start = [&host, target, command, done](MemoryReservation turn) {
-      if (turn.bytes() != 0) return evaluate_in_turn(host, target, command->again(std::move(turn)), done);
+      if (turn.bytes() != 0) return evaluate_when_memory_allows(host, target, command->again(std::move(turn)), done);
       command->reply() = error_reply(command->counted_memory().refuse());
       done(command);
     };
@@ -81,7 +82,7 @@ void evaluate_in_turn(ReplicaHost& host, const ReplyTarget& target, const std::s
 }
 }  // namespace
 
-bool BackgroundCommands::takes(const CommandCall& call) const {
+bool BackgroundCommands::is_too_large_for_loop(const CommandCall& call) const {
   const CommandSpec& spec = *call.spec;
   if (call.argv.size() <= replica_.options.arguments_here_max) return false;
   if (!key_positions(spec).any() || is_internal(spec.name)) return false;
@@ -160,7 +161,7 @@ void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
 void BackgroundCommands::start(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
   // A FLUSHDB or SWAPDB has come in between, and may not be applied yet.
-  if (runner_.is_void(waiting)) return runner_.start_again(waiting);
+  if (runner_.is_outdated(waiting)) return runner_.start_again(waiting);
   runner_.begin_turn();
   std::vector<std::string_view> argv;
   // With the same random seed, a repeated script usually uses the same keys, which it holds from its last run.
@@ -188,13 +189,13 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   const Validated* validated = find_validated(waiting);
   if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
       replica_.free_reads < kFreeReadsMax && replica_.may_read_by_lease(replica_.loop.now()))
-    return read_freely(waiting);
+    return read_without_holding_keys(waiting);
   step(waiting);
 }
 
 // Runs a long read without holding its keys. The lease was valid when the rows were pinned, so the reply is
 // linearizable at that moment, regardless of later writes or leaders.
-void BackgroundCommands::read_freely(WaitingCommand& waiting) {
+void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
   ++replica_.free_reads;
   const auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(),
                      target = waiting.command.target()](const std::shared_ptr<DetachedCommand>& command) {
@@ -208,13 +209,13 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
     host.replies().deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  evaluate_in_turn(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
+  evaluate_when_memory_allows(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
   runner_.finish(waiting);
 }
 
 void BackgroundCommands::step(WaitingCommand& waiting) {
   Task work = [command = waiting.detached] { command->step(); };
-  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::stepped);
+  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::on_step_done);
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !validated->thread)
     return replica_.loop.run_long_command(std::move(work), std::move(done));
@@ -222,7 +223,7 @@ void BackgroundCommands::step(WaitingCommand& waiting) {
   replica_.loop.run_long_script(std::move(validated->thread), std::move(work), std::move(done));
 }
 
-void BackgroundCommands::stepped(WaitingCommand& waiting) {
+void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (const auto& error = command.pinned().error()) {
     replica_.tablet.report(command.pinned());
@@ -237,7 +238,7 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (!(validated != nullptr ? validate(waiting, *validated) : holds_partners(waiting))) return;
+  if (!(validated != nullptr ? validate(waiting, *validated) : holds_all_used_keys(waiting))) return;
   if (command.leader_wanted() || must_block_on_loop(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
@@ -281,7 +282,7 @@ void BackgroundCommands::propose_ready() {
 // snapshot has locked the range.
 bool BackgroundCommands::propose(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (runner_.is_void(waiting)) {
+  if (runner_.is_outdated(waiting)) {
     runner_.start_again(waiting);
     return true;
   }
@@ -304,7 +305,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     behind_hold_.push_back(waiting.id);
     return true;
   }
-  if (runner_.participant().is_cut()) return false;
+  if (runner_.participant().is_locked_for_snapshot()) return false;
   batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
@@ -384,7 +385,7 @@ bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
 
 // False: a time series compaction rule has led the command to a key that it had neither held nor pinned, so it runs
 // again with that key.
-bool BackgroundCommands::holds_partners(WaitingCommand& waiting) {
+bool BackgroundCommands::holds_all_used_keys(WaitingCommand& waiting) {
   const KeyNames keys = waiting.detached->take_used_keys();
   if (std::ranges::includes(waiting.partners, keys)) return true;
   waiting.partners.insert(keys.begin(), keys.end());
@@ -410,7 +411,7 @@ size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
   return ids.size();
 }
 
-void BackgroundCommands::watch_scripts() {
+void BackgroundCommands::enforce_script_timeouts() {
   const Instant now = replica_.loop.now();
   for (auto& [id, script] : validated_) {
     if (!script.is_script) continue;

@@ -24,8 +24,8 @@ class BackgroundCommands {
   BackgroundCommands(ReplicaState& replica, CommandRunner& runner, ProposalBatcher& batches, CommandQueues& queues)
       : replica_(replica), runner_(runner), batches_(batches), queues_(queues) {}
 
-  bool takes(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
-  void detach(WaitingCommand& waiting);       // Begins the background evaluation, once all earlier effects are applied.
+  bool is_too_large_for_loop(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
+  void detach(WaitingCommand& waiting);  // Begins the background evaluation, once all earlier effects are applied.
   // Has a background thread evaluate the command, or prepare the next part of its large result for the log.
   void step(WaitingCommand& waiting);
   void discard(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
@@ -42,7 +42,7 @@ class BackgroundCommands {
   size_t script_count() const;
   // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
   size_t end_scripts(Duration least, std::string_view reply);
-  void watch_scripts();  // Logs the scripts that run for long, and ends those that exceed their time.
+  void enforce_script_timeouts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
   // The state of a command that discovers its keys while it runs, from its first background run to its end.
@@ -67,11 +67,11 @@ class BackgroundCommands {
   void end_run(const WaitingCommand& waiting);
   void end_write_hold(const WaitingCommand& waiting);
   void start(WaitingCommand& waiting);
-  void read_freely(WaitingCommand& waiting);
-  void stepped(WaitingCommand& waiting);
+  void read_without_holding_keys(WaitingCommand& waiting);
+  void on_step_done(WaitingCommand& waiting);
   bool validate(WaitingCommand& waiting, Validated& validated);
   bool validate_listing(WaitingCommand& waiting);
-  bool holds_partners(WaitingCommand& waiting);
+  bool holds_all_used_keys(WaitingCommand& waiting);
   bool propose(WaitingCommand& waiting);
 
   ReplicaState& replica_;

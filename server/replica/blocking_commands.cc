@@ -56,7 +56,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
     ticket.arrival_us = replica_.arrival_us = std::max(replica_.arrival_us + 1, replica_.loop.wall_ms() * 1000);
 
   const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
-  if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
+  if (waits && (ticket.waited || waiters_.has_woken_competitor(call.place, attempt->wait)))
     return add_waiter(call, *attempt, were_empty ? Keys::kWereEmpty : Keys::kUnchecked, reply);
   if (ticket.waited || ticket.mode == BlockingTicket::Mode::kWithdraw)
     return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
@@ -145,7 +145,7 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
     runner.execute({&kWakeCommand, words, call.place, call.proto, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, reply);
   }
   serving_ = false;
-  if (waiters_.has_work() && runner.leads()) runner.go_on_later();
+  if (waiters_.has_work() && runner.leads()) runner.run_ready_later();
 }
 
 void BlockingCommands::answer_dismissed() {

@@ -75,16 +75,16 @@ std::string CommandRunner::waiting_text() const {
                      gate.done_round(), queues_.all().size(), std::ranges::count_if(queues_.all(), fetches));
 }
 
-void CommandRunner::reassure_peers() {
+void CommandRunner::send_queue_keepalives() {
   const Instant now = replica_.loop.now();
   if (queues_.all().empty() || now < reassured_at_ + kReassureEvery || CAIRN_PLANTED("deadline-counts-queueing"))
     return;
   reassured_at_ = now;
-  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery, batches_.feed().holds_writes()))
+  for (const ReplyTarget& target : queues_.keepalive_targets(now - kReassureEvery, batches_.feed().holds_writes()))
     replica_.replies.still_queued(target);
 }
 
-void CommandRunner::go_on() {
+void CommandRunner::continue_waiting_work() {
   if (has_ready()) run_ready();
   background_.propose_ready();
   if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
@@ -110,7 +110,7 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
   return waiting;
 }
 
-bool CommandRunner::is_void(const WaitingCommand& waiting) const {
+bool CommandRunner::is_outdated(const WaitingCommand& waiting) const {
   const DatabaseChangeTracker& epochs = evaluator_.epochs();
   return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
          (waiting.maps_databases && epochs.last() != waiting.data_epoch);
@@ -118,9 +118,9 @@ bool CommandRunner::is_void(const WaitingCommand& waiting) const {
 
 // Before an evaluation, drops the rows and chunks of the command that have become outdated. False: the command has to
 // wait behind a FLUSHDB or SWAPDB, and runs again afterwards.
-bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
+bool CommandRunner::drop_outdated_state(WaitingCommand& waiting) {
   if (waiting.data_epoch == evaluator_.epochs().last()) return true;
-  const bool voided = is_void(waiting), overtaken = waiting.data_epoch == 0;
+  const bool voided = is_outdated(waiting), overtaken = waiting.data_epoch == 0;
   waiting.data_epoch = evaluator_.epochs().last();
   waiting.state.fetched.forget(kDatabasesRow);
   if (!voided) return true;
@@ -196,7 +196,7 @@ void CommandRunner::run_ready() {
   const Instant began = replica_.loop.now();
   for (size_t run = 0; queues_.any_ready() && (leads() || CAIRN_PLANTED("one-command-handed-back")); ++run) {
     if (run == kCommandsAtOnce || replica_.loop.now() - began > kSliceMax) {
-      go_on_later();
+      run_ready_later();
       break;
     }
     if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
@@ -205,7 +205,7 @@ void CommandRunner::run_ready() {
   running_ready_ = false;
 }
 
-void CommandRunner::go_on_later() {
+void CommandRunner::run_ready_later() {
   if (std::exchange(later_, true)) return;
   replica_.loop.run_later(life_.guard([this] {
     later_ = false;
@@ -223,7 +223,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
     return;
   }
   begin_turn();
-  if (!bring_up_to_date(waiting)) return;
+  if (!drop_outdated_state(waiting)) return;
   // Chunks are incomplete if the replica could not propose for a while, as during a failed leadership transfer.
   const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
   if (broken_off) write_stager_.discard_chunks(waiting);
@@ -241,7 +241,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
   if (waiting.state.overdue) return expiry_.delete_overdue_fields(waiting, *waiting.state.overdue);
-  if (!waiting.state.on_loop && background_.takes(call)) return background_.detach(waiting);
+  if (!waiting.state.on_loop && background_.is_too_large_for_loop(call)) return background_.detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
@@ -268,7 +268,7 @@ void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
   evaluator.set_retention(replica.retention);
 }
 
-void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
+void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
   answer(waiting, error_reply(error_for(no_room(replica_))));
 }
 
@@ -293,7 +293,7 @@ void CommandRunner::resume_held() {
     if (waiting == nullptr) continue;
     std::vector<std::string_view> argv;
     const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
-    refused ? refuse_for_room(*waiting) : start_again(*waiting);
+    refused ? refuse_for_disk_space(*waiting) : start_again(*waiting);
   }
   if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
@@ -302,7 +302,7 @@ void CommandRunner::resume_held() {
 void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
-    if (replica_.loop.now() - began > kSliceMax) return go_on_later();
+    if (replica_.loop.now() - began > kSliceMax) return run_ready_later();
     if (WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) start_again(*waiting);
   }
 }

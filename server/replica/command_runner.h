@@ -45,9 +45,9 @@ class CommandRunner {
   std::string waiting_text() const;
 
   bool has_ready() const { return queues_.any_ready(); }  // True: some waiting command may be able to run.
-  void reassure_peers();  // Tells other nodes, once a second, that their commands still wait here.
-  void go_on();           // Continues the work that has waited for the end of the event loop's iteration.
-  void go_on_later();     // Lets the ready commands run in a later iteration of the event loop.
+  void send_queue_keepalives();  // Tells other nodes, once a second, that their commands still wait here.
+  void continue_waiting_work();  // Continues the work that has waited for the end of the event loop's iteration.
+  void run_ready_later();        // Lets the ready commands run in a later iteration of the event loop.
   void end(ReplyGate::Leftovers& left);  // Ends the runner, and adds the commands without effects to `left`.
   bool ended() const { return life_.over(); }
   bool leads() const;
@@ -71,7 +71,7 @@ class CommandRunner {
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
   // True: a FLUSHDB, a SWAPDB or another command has outdated what the waiting command has read or written so far.
-  bool is_void(const WaitingCommand& waiting) const;
+  bool is_outdated(const WaitingCommand& waiting) const;
   // True: no transaction has locked the key, and no waiting command but `waiting`, which may be null, holds it.
   bool is_free(std::string_view key, const WaitingCommand* waiting) const {
     return queues_.may_use(waiting, key) && !participant_.locks(key);
@@ -86,7 +86,7 @@ class CommandRunner {
   // before.
   void await_memory(WaitingCommand& waiting, uint64_t bytes);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
-  void refuse_for_room(WaitingCommand& waiting);
+  void refuse_for_disk_space(WaitingCommand& waiting);
   void answer(WaitingCommand& waiting, std::string_view reply);
   void finish(WaitingCommand& waiting);  // Removes the command from the queues without answering it.
   // Returns a task that calls `step` of `part` with the waiting command `id`, if that command still waits by then.
@@ -108,7 +108,7 @@ class CommandRunner {
   ReplyDelivery evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   std::array<uint64_t, 3> index_state() const;
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
-  bool bring_up_to_date(WaitingCommand& waiting);
+  bool drop_outdated_state(WaitingCommand& waiting);
   void run_ready();
   void run_one(WaitingCommand& waiting);
   // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.

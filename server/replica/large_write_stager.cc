@@ -32,25 +32,25 @@ void LargeWriteStager::serve() {
   if (has_work() && runner_.leads()) sweep();
   while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memory() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
-    if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
+    if (WaitingCommand* waiting = front_if_runnable(chunking_)) propose_chunks(*waiting);
   }
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
     if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admits_writes(replica_.self))) return;
-    if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
+    if (WaitingCommand* waiting = front_if_runnable(bulk_)) propose_piece(*waiting);
   }
 }
 
 // Returns the first command of the queue if it may continue. Otherwise removes it, restarts or refuses it, and returns
 // null.
-WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
+WaitingCommand* LargeWriteStager::front_if_runnable(LazyQueue<uint64_t>& line) {
   WaitingCommand* waiting = queues_.find(line.front());
   const bool valid = waiting != nullptr && runner_.leads() &&
-                     (!runner_.is_void(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
+                     (!runner_.is_outdated(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
   if (valid && runner_.can_store()) return waiting;
   line.pop_front();
   const bool refused = runner_.leads() && !runner_.can_store();
-  if (waiting != nullptr) refused ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
+  if (waiting != nullptr) refused ? runner_.refuse_for_disk_space(*waiting) : runner_.start_again(*waiting);
   return nullptr;
 }
 
@@ -131,7 +131,7 @@ void LargeWriteStager::sweep() {
 
 void LargeWriteStager::reclaim() {
   sweep();
-  scan_.go_on();
+  scan_.advance();
 }
 
 Prefixes LargeWriteStager::listed() const {

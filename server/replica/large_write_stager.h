@@ -48,7 +48,7 @@ class LargeWriteStager {
   bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }
 
  private:
-  WaitingCommand* first_of(LazyQueue<uint64_t>& line);
+  WaitingCommand* front_if_runnable(LazyQueue<uint64_t>& line);
   void propose_chunks(WaitingCommand& waiting);
   void propose_piece(WaitingCommand& waiting);
   void read_list(std::string_view row);

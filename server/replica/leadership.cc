@@ -33,7 +33,7 @@ Leadership::Leadership(ReplicaState& replica, LogApplier& applier, const AckGate
   (void)applier_.intents();
 }
 
-bool Leadership::directs() const {
+bool Leadership::may_propose() const {
   return !runner_->ended() && replica_.core().may_propose() && !applier_.installing() && replica_.intents.known() &&
          replica_.tablet.applied().index >= leads_from_;
 }
@@ -44,7 +44,7 @@ void Leadership::step(const consensus::Input& input) {
     const bool may_go = prepare_feed_for_transfer();
     batches().propose_open();  // The log refuses proposals once the transfer has begun.
     if (!transfer_) transfer_by_ = replica_.loop.now() + kTransferPutOffMax;
-    const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_copies());
+    const bool waits = replica_.loop.now() < transfer_by_ && (!may_go || gate_.awaits_more_replicas());
     transfer_ = waits ? std::optional(*transfer) : std::nullopt;
     if (transfer_ || (!may_go && replica_.succession.is_unsettled)) return;
   }
@@ -56,14 +56,14 @@ void Leadership::step(const consensus::Input& input) {
 // writes, and may propose nothing more.
 bool Leadership::prepare_feed_for_transfer() {
   if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
-  if (!directs()) return !replica_.succession.is_unsettled;
+  if (!may_propose()) return !replica_.succession.is_unsettled;
   return prepare_feed(*runner_, true);
 }
 
 void Leadership::end_turn(bool gather) {
-  runner_->go_on();
+  runner_->continue_waiting_work();
   if (!gather || gate_.rule().mode == Durability::kMemory) batches().propose_open();
-  if (gate_.watchful()) gate_.open();
+  if (gate_.has_custom_durability()) gate_.open();
   if (transfer_) step(*transfer_);
   batches().end_turn();
 }
@@ -72,15 +72,15 @@ void Leadership::tick() {
   given_up_.clear();
   (void)applier_.intents();
   runner_->participant().tick();
-  if (transfer_ || (gate_.watchful() && gate_.holds_writes())) {
+  if (transfer_ || (gate_.has_custom_durability() && gate_.holds_writes())) {
     gate_.expire();
     replica_.touch();
   }
   // Resumes the commands that waited during a failed leadership transfer.
   if (runner_->has_ready() && leads()) replica_.touch();
   runner_->evaluator().vectors()->trim(replica_.loop.now());
-  runner_->reassure_peers();
-  runner_->background().watch_scripts();
+  runner_->send_queue_keepalives();
+  runner_->background().enforce_script_timeouts();
   blocking_.expire();
 }
 
@@ -111,7 +111,7 @@ void Leadership::end(bool same_term) {
 // order is first written to the range's own log, so every later leader continues it and none follows an older one.
 void Leadership::pursue(const sharding::RangeDescriptor& row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
-  if (!directs() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
+  if (!may_propose() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
   if (row.generation != shape.generation) return;
   if (row.serial > shape.serial) {
     if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced ||
@@ -120,11 +120,11 @@ void Leadership::pursue(const sharding::RangeDescriptor& row) {
     closing_ = false;
     return propose_shape({ShapeEntry::Step::kTakeOrder, row});
   }
-  if (shape.order.kind == OrderKind::kMove && !replica_.convergent()) move_on();
+  if (shape.order.kind == OrderKind::kMove && !replica_.convergent()) advance_replica_move();
   if (shape.order.kind == OrderKind::kSplit) prepare_split();
 }
 
-void Leadership::move_on() {
+void Leadership::advance_replica_move() {
   const consensus::ReplicatedLog& core = replica_.core();
   const Instant now = replica_.loop.now();
   if (now < replica_.next_move_at || core.configuration_at(core.commit_index()) != core.configuration()) return;
@@ -153,10 +153,10 @@ void Leadership::close_and_propose(const ShapeEntry& entry) {
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();
-  if (batches().newest() != 0 || !directs()) return;
+  if (batches().newest() != 0 || !may_propose()) return;
   const Prefixes unfinished = runner_->write_stager().listed();
   give_up_pending();
-  if (!directs()) return;
+  if (!may_propose()) return;
   runner_->begin_turn();
   runner_->write_stager().remove(unfinished);
   if (entry.step == ShapeEntry::Step::kSplit || entry.range.order.kind == OrderKind::kFreeze)

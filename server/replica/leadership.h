@@ -21,11 +21,11 @@ class Leadership {
   BlockingCommands& blocking() { return blocking_; }
   CommandRunner& runner() { return *runner_; }
   ProposalBatcher& batches() { return runner_->batches(); }
-  bool directs() const;  // True: this replica may propose, and knows the effects of all that its log holds.
+  bool may_propose() const;  // True: this replica may propose, and knows the effects of all that its log holds.
   // True: this replica takes commands. It does not during a transfer of leadership, a change of the range's descriptor
   // (as for a split), or the freeze before a merge.
   bool leads() const {
-    return !closing_ && !transfer_ && replica_.shape.order.kind != sharding::RangeOrder::Kind::kFreeze && directs();
+    return !closing_ && !transfer_ && replica_.shape.order.kind != sharding::RangeOrder::Kind::kFreeze && may_propose();
   }
 
   // The functions from here to pursue() do the work of the Replica functions that replica.h describes.
@@ -40,7 +40,7 @@ class Leadership {
   void end(bool same_term = false);
 
  private:
-  void move_on();
+  void advance_replica_move();
   bool prepare_feed_for_transfer();  // False: the transfer has to wait.
   void prepare_split();
   void close_and_propose(const ShapeEntry& entry);

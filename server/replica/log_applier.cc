@@ -26,7 +26,7 @@ std::string_view first_part(std::string_view operations, size_t& count) {
 
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
     : replica_(replica), leadership_(leadership), blank_(!replica.shape.is_first() && !replica.convergent()) {
-  follow_state();
+  adopt_tablet_state();
   replica_.clock.followed(replica_.tablet.applied().time_ms, replica_.loop.now());
 }
 
@@ -148,7 +148,7 @@ bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::Appli
   }
   const auto applied = replica_.tablet.apply_state(position, std::string(entry.payload.view().substr(1)));
   if (!applied) return skip(applied.error());
-  follow_state();
+  adopt_tablet_state();
   shape_index_ = entry.index;
   merge_flushes_ = 0;
   if (replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
@@ -165,7 +165,7 @@ bool LogApplier::skip(const Error& error) {
   return true;
 }
 
-void LogApplier::follow_state() {
+void LogApplier::adopt_tablet_state() {
   auto state = sharding::decode_range_descriptor(replica_.tablet.state());
   if (!state) return;
   replica_.shape = std::move(*state);
@@ -215,7 +215,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   parts_applied_ = part_place_ = 0;
   replica_.intents.forget();
   skipped_ = false;
-  follow_state();
+  adopt_tablet_state();
   if (!replica_.shape.feed.empty()) replica_.due_keys.protect_from_compaction(position.time_ms);
   replica_.receipts.missed_up_to(position.index);
   replica_.write_receipts.missed_up_to(position.index);
@@ -227,7 +227,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
 void LogApplier::end_reshape() {
   reshaping_ = false;
   const uint64_t generation = replica_.shape.generation;
-  follow_state();
+  adopt_tablet_state();
   if (replica_.shape.generation != generation) {
     reshape_at_ = 0;
     replica_.due_keys.clear();

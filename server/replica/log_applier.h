@@ -61,7 +61,7 @@ class LogApplier {
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
   bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);
   bool skip(const Error& error);
-  void follow_state();
+  void adopt_tablet_state();
 
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;

@@ -23,7 +23,7 @@ void OrphanedChunkScan::begin() {
 // scanned.
 bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level() >= kListedChunksLevel; }
 
-void OrphanedChunkScan::go_on() {
+void OrphanedChunkScan::advance() {
   if (!has_work() || reading_) return;
   if (end_.empty()) return read_scanned_from();
   // An entry that is applied in parts may have written its chunks, but not yet the row that refers to them.

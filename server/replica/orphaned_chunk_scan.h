@@ -21,8 +21,8 @@ class OrphanedChunkScan {
   OrphanedChunkScan(ReplicaState& replica, CommandRunner& runner, const Lifetime& life)
       : replica_(replica), runner_(runner), life_(life) {}
 
-  void begin();  // Requires: the tablet has all entries of earlier leaders, and this one has evaluated no command.
-  void go_on();  // Takes the next step, if one is due.
+  void begin();    // Requires: the tablet has all entries of earlier leaders, and this one has evaluated no command.
+  void advance();  // Takes the next step, if one is due.
   bool has_work() const;
 
  private:

@@ -158,7 +158,7 @@ void Replica::core_changed() {
     state_.uses.begin_leading();
     state_.metrics.leader_changes.add_owned();
   }
-  log_.choose_to_tell();
+  log_.update_memory_acks();
   state_.host.status_changed(*this);
 }
 
@@ -189,7 +189,7 @@ bool Replica::has_carried_out(const sharding::RangeDescriptor& row) const {
   if (row.order.kind == Kind::kPrepareMerge) return !core().suspect() && applier_.is_prepared_for_merge();
   if (row.order.kind == Kind::kFreeze)
     return !applier_.changes_tablet() && !core().suspect() && applier_.shape_flushed();
-  return row.order.kind == Kind::kMove && leadership_ && leadership_->directs() &&
+  return row.order.kind == Kind::kMove && leadership_ && leadership_->may_propose() &&
          core().configuration() == voters_only(row.order.members) &&
          core().configuration_at(core().commit_index()) == core().configuration();
 }

@@ -116,7 +116,7 @@ ReplyDelivery CommandRunner::execute(const CommandCall& call, RespWriter& reply)
   // 3. A write waits while memory is short, or while flushes, eviction or the change feed lag.
   const bool throttled = !log_full && must_throttle(call);
   // 4. A command that would take too long for the event loop goes to a background thread.
-  const bool runs_long = background_.takes(call);
+  const bool runs_long = background_.is_too_large_for_loop(call);
   // 5. A command waits for the locks of a transaction across ranges, a consistent snapshot or a long script.
   const bool locked = participant_.holds_back(call, nullptr);
   // 6. A command waits behind any waiting command that shares a key with it.

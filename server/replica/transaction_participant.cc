@@ -78,7 +78,7 @@ LogIndex fence_index_of(const TransactionStep& step) {
   return {in.at_end() ? 0 : in.varint()};
 }
 
-ReplyDelivery say(RespWriter& reply, std::string_view text) {
+ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
   reply.raw(text);
   return ReplyDelivery::kWritten;
 }
@@ -117,7 +117,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
-  if (is_cut() && spec.place != CommandPlace::kHome)
+  if (is_locked_for_snapshot() && spec.place != CommandPlace::kHome)
     return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (write_holder_ != 0 && spec.place != CommandPlace::kHome && wants_to_write(call)) return Obstacle{};
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
@@ -128,7 +128,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
   }
   // A transaction that wants the whole range waits for earlier writes, and those may be waiting for the feed.
   if (spec.place == CommandPlace::kHome || &spec == &feeds::kTakeCommand) return std::nullopt;
-  if (whole_is_wanted_before(waiting)) return Obstacle{};
+  if (has_earlier_range_lock_request(waiting)) return Obstacle{};
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
     if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
@@ -148,7 +148,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_k
   std::optional<Obstacle> found;
   const auto look_at = [&](std::string_view key) {
     names_keys = true;
-    const Holder* holder = locks_.in_the_way(key, shares);
+    const Holder* holder = locks_.conflicting_holder(key, shares);
     if (holder != nullptr && (!found || holder->intent_since < found->since))
       found = {holder->intent_since, std::string(key)};
     if (!found && change_waiters_.is_reserved(key)) found = {kNever, std::string(key)};
@@ -170,7 +170,7 @@ Instant TransactionParticipant::oldest_intent(uint64_t before_order) {
   return since;
 }
 
-bool TransactionParticipant::whole_is_wanted_before(const WaitingCommand* waiting) {
+bool TransactionParticipant::has_earlier_range_lock_request(const WaitingCommand* waiting) {
   if (whole_waiter_ != 0 && queues_.find(whole_waiter_) == nullptr) {
     whole_waiter_ = 0;
     released_ = true;
@@ -201,7 +201,7 @@ void TransactionParticipant::await_release(WaitingCommand& waiting) {
 // Retries the commands that wait for locks, but only if one may be able to run. Each retry schedules another call, so
 // the event loop would otherwise spin.
 void TransactionParticipant::serve() {
-  const WaitingCommand* whole = whole_is_wanted_before(nullptr) ? queues_.find(whole_waiter_) : nullptr;
+  const WaitingCommand* whole = has_earlier_range_lock_request(nullptr) ? queues_.find(whole_waiter_) : nullptr;
   const bool whole_is_free =
       whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
   if (std::exchange(released_, false) || whole_is_free) {
@@ -220,7 +220,7 @@ void TransactionParticipant::tick() {
   change_waiters_.expire(now);
   // Reset the backoff if drain() has not been called for a long time.
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
-  look_after_lock_steps(now);
+  prune_lock_requests(now);
   std::erase_if(killed_, [now](const auto& transaction) { return now >= transaction.second; });
   released_ = released_ || (queues_.held(WaitsFor::kLock) > 0 && write_holder_ == 0);
   if (released_ || change_waiters_.any_woken()) replica_.touch();
@@ -229,7 +229,7 @@ void TransactionParticipant::tick() {
 // Removes waiting lock requests whose coordinator is silent. A request whose transaction already has locks here must
 // not wait either, because earlier commands may wait for those locks. That happens if it was sent twice, or if two
 // ranges of the transaction have merged.
-void TransactionParticipant::look_after_lock_steps(Instant now) {
+void TransactionParticipant::prune_lock_requests(Instant now) {
   std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
   std::vector<std::pair<uint64_t, bool>> leaving;  // True: try the locks once. False: refuse the request.
   std::vector<std::string_view> argv;
@@ -238,16 +238,17 @@ void TransactionParticipant::look_after_lock_steps(Instant now) {
     const CommandCall call = waiting.command.call(argv);
     const std::string_view transaction = is_lock_step(call) ? TransactionStep::of(call.argv).id : "";
     const bool has_locks = locks_.find(transaction) != nullptr;
-    if (has_locks || now >= last_wanted(transaction, waiting.arrived) + kLockWaitMax)
+    if (has_locks || now >= last_renewed_at(transaction, waiting.arrived) + kLockWaitMax)
       leaving.emplace_back(id, has_locks);
   }
   for (const auto& [id, tries] : leaving) {
     WaitingCommand* waiting = queues_.find(id);
-    if (waiting != nullptr) tries&& runner_.leads() ? try_at_once(*waiting) : runner_.answer(*waiting, kKeysTaken);
+    if (waiting != nullptr)
+      tries&& runner_.leads() ? try_lock_without_waiting(*waiting) : runner_.answer(*waiting, kKeysTaken);
   }
 }
 
-void TransactionParticipant::try_at_once(WaitingCommand& waiting) {
+void TransactionParticipant::try_lock_without_waiting(WaitingCommand& waiting) {
   const uint64_t id = waiting.id;
   const OwnedCommand step = waiting.command;
   std::vector<std::string_view> argv;
@@ -278,26 +279,27 @@ bool TransactionParticipant::drain() {
 
 ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   CAIRN_ASSERT_MSG(begun_, "a step runs before the intents of earlier leaders have their locks");
-  if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
+  if (call.argv.size() < TransactionStep::kWords) return write_step_reply(reply, kLocksLost);
   const TransactionStep step = TransactionStep::of(call.argv);
   switch (call.spec->step_kind) {
     case StepKind::kLock: return lock(call, reply, waiting);
     case StepKind::kRead: return read(call, reply, waiting);
     case StepKind::kPrepare: return prepare(call, reply, waiting);
     case StepKind::kResolve: return resolve(call, reply, waiting);
-    case StepKind::kForget: return forget(call, reply, waiting);
+    case StepKind::kForget: return forget_decisions(call, reply, waiting);
     case StepKind::kRelease: return give_up_locks(call, reply);
-    case StepKind::kRenew: return say(reply, renew(step));
-    case StepKind::kListen: return listen(call, reply);
-    case StepKind::kDrain: return say(reply, drain_for_cut(step));
-    case StepKind::kMark: return say(reply, mark(step));
-    case StepKind::kUnmark: return unmark(call, reply);
+    case StepKind::kRenew: return write_step_reply(reply, renew(step));
+    case StepKind::kListen: return await_key_change(call, reply);
+    case StepKind::kDrain: return write_step_reply(reply, drain_for_snapshot(step));
+    case StepKind::kMark: return write_step_reply(reply, write_snapshot_marker(step));
+    case StepKind::kUnmark: return release_snapshot_lock(call, reply);
     case StepKind::kNone: break;
   }
-  return say(reply, kLocksLost);
+  return write_step_reply(reply, kLocksLost);
 }
 
-ReplyDelivery TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::forget_decisions(const CommandCall& call, RespWriter& reply,
+                                                       WaitingCommand* waiting) {
   for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
   released_ = true;
   const size_t start = reply.size();
@@ -317,14 +319,15 @@ ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, Res
   if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
   if (in_memory) replica_.trace(call.target, {TraceStepKind::kUnlocked});
   if (spec == &kAskAnchorStep)
-    return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
-  if (killed_.contains(step.id)) return say(reply, kScriptKilled);
-  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
-  return confirm(call, reply, kStepDone, seen_batch);
+    return reply_once_confirmed(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted,
+                                runner_.batches().newest());
+  if (killed_.contains(step.id)) return write_step_reply(reply, kScriptKilled);
+  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return write_step_reply(reply, kLocksLost);
+  return reply_once_confirmed(call, reply, kStepDone, seen_batch);
 }
 
-ReplyDelivery TransactionParticipant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text,
-                                              uint64_t seen_batch) {
+ReplyDelivery TransactionParticipant::reply_once_confirmed(const CommandCall& call, RespWriter& reply,
+                                                           std::string_view text, uint64_t seen_batch) {
   const size_t start = reply.size();
   reply.raw(text);
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
@@ -333,21 +336,21 @@ ReplyDelivery TransactionParticipant::confirm(const CommandCall& call, RespWrite
 ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   for (const std::string_view key : step.keys) {
-    if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
+    if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
-    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, error_reply(kFenced));
+    if (std::ranges::any_of(replica_.shape.fenced, fences)) return write_step_reply(reply, error_reply(kFenced));
   }
   Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
-  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);
+  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return write_step_reply(reply, kLocksLost);
   const Instant now = replica_.loop.now();
   const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
-  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) {
+  if ((holder == nullptr && now < drains_until_) || !can_grant_locks(call, mode, holder)) {
     replica_.trace(call.target, {TraceStepKind::kLocksTaken});
-    return say(reply, kKeysTaken);
+    return write_step_reply(reply, kKeysTaken);
   }
   if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
   holder->lease_end =
-      std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
+      std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
   if (!step.keys.empty())
@@ -363,21 +366,21 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
 }
 
 // Returns when the transaction's coordinator last confirmed that it still waits for the locks.
-Instant TransactionParticipant::last_wanted(std::string_view id, Instant arrived) const {
+Instant TransactionParticipant::last_renewed_at(std::string_view id, Instant arrived) const {
   const auto renewed = awaiting_.find(id);
   return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
 }
 
 // Whether the locks can be granted now. A kLockStep has waited in the queues, so its keys are known to be free.
-bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
+bool TransactionParticipant::can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder) {
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
   const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
-  if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
+  if (mode == LockMode::kWholeRange || (holder == nullptr && has_earlier_range_lock_request(nullptr))) return false;
   if (holder == nullptr && write_holder_ != 0 && mode != LockMode::kShared) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
     if (holder != nullptr && locks_.has(*holder, key)) return true;
     const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
-    return is_next && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
+    return is_next && locks_.conflicting_holder(key, mode == LockMode::kShared, holder) == nullptr;
   });
 }
 
@@ -399,7 +402,7 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
 // The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
 ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   Holder* holder = holder_of(TransactionStep::of(call.argv));
-  if (holder == nullptr) return say(reply, kLocksLost);
+  if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const size_t start = reply.size();
   reply.raw(RowAnswer::head(holder->token, runner_.evaluator().version_counter()));
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
@@ -415,19 +418,20 @@ ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& 
 ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const auto request = PrepareRequest::decode(step.body);
-  if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits")) return say(reply, kScriptKilled);
+  if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits"))
+    return write_step_reply(reply, kScriptKilled);
   Holder* holder = holder_of(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
-      holder->keys.empty() || misses_index(step))
-    return say(reply, kLocksLost);
+      holder->keys.empty() || used_outdated_indexes(step))
+    return write_step_reply(reply, kLocksLost);
   // A coordinator with outdated feed settings may have left events out.
   if (const Feed& feed = runner_.batches().feed().feed();
       feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
-    return say(reply, kLocksLost);
+    return write_step_reply(reply, kLocksLost);
   // Refuse effects that were evaluated before an import began or ended. Below this level, coordinators do not send the
   // import fence, so the check would mistake an import's writes for a client's.
   if (replica_.host.level() >= kLiveUndoLevel && !runner_.batches().admits_effects(step_word(step, StepWord::kFence)))
-    return say(reply, kLocksLost);
+    return write_step_reply(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
   const size_t start = reply.size();
@@ -455,7 +459,7 @@ void TransactionParticipant::note_script_time(const TransactionStep& step) {
 }
 
 // Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
-bool TransactionParticipant::misses_index(const TransactionStep& step) {
+bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().indexes();
   if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
@@ -472,8 +476,8 @@ ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWrite
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
     // A killed script has prepared no writes in this range.
-    if (killed_.contains(TransactionStep::of(call.argv).id)) return say(reply, kScriptKilled);
-    return confirm(call, reply, kStepDone, runner_.batches().newest());
+    if (killed_.contains(TransactionStep::of(call.argv).id)) return write_step_reply(reply, kScriptKilled);
+    return reply_once_confirmed(call, reply, kStepDone, runner_.batches().newest());
   }
   const size_t start = reply.size();
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
@@ -484,7 +488,7 @@ ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWrite
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-ReplyDelivery TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, RespWriter& reply) {
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
   const bool changed = reply.size() > start;
@@ -492,7 +496,7 @@ ReplyDelivery TransactionParticipant::listen(const CommandCall& call, RespWriter
   replica_.touch();
   if (changed) return ReplyDelivery::kWritten;
   return change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) ? ReplyDelivery::kDeferred
-                                                                          : say(reply, kStepDone);
+                                                                          : write_step_reply(reply, kStepDone);
 }
 
 std::string_view TransactionParticipant::renew(const TransactionStep& step) {
@@ -510,7 +514,7 @@ std::string_view TransactionParticipant::renew(const TransactionStep& step) {
 
 // ---- cuts ----
 
-std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& step) {
+std::string_view TransactionParticipant::drain_for_snapshot(const TransactionStep& step) {
   drains_until_ = std::max(drains_until_, replica_.loop.now() + cut_time_of(step));
   release_if([](const Holder& holder) { return !holder.of_cut; });
   return locks_.empty() ? kStepDone : kKeysTaken;
@@ -518,13 +522,13 @@ std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& st
 
 // Locks the range for a consistent snapshot, and writes its marker to the log. This reads no rows, so it need not wait
 // for running commands. They are held back when they try to write.
-std::string TransactionParticipant::mark(const TransactionStep& step) {
+std::string TransactionParticipant::write_snapshot_marker(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
   // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
   // the backup taken before the restore.
   const LogIndex fence_index = fence_index_of(step);
   if (fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, fence_index);
-  if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
+  if (drain_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
   const std::string token = next_token();
@@ -545,20 +549,21 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
 
 // Releases the lock of a consistent snapshot. Writes continue at once, but the reply waits until the marker is
 // committed and the leadership is confirmed.
-ReplyDelivery TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::release_snapshot_lock(const CommandCall& call, RespWriter& reply) {
   const TransactionStep step = TransactionStep::of(call.argv);
   if (drain_time_ == 0) drains_until_ = 0;
   const Holder* holder = locks_.find(step.id);
-  if (holder == nullptr) return say(reply, kLocksLost);
+  if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const bool held = holder->token == step.token;
   const uint64_t mark_batch = holder->seen_batch;
   release(*holder);
-  return held ? confirm(call, reply, kStepDone, mark_batch) : say(reply, kLocksLost);
+  return held ? reply_once_confirmed(call, reply, kStepDone, mark_batch) : write_step_reply(reply, kLocksLost);
 }
 
 void TransactionParticipant::note_write() {
-  CAIRN_ASSERT_MSG(!is_cut() || locks_.of_whole_range()->intent_order == 0, "the locks of an intent would lapse");
-  if (is_cut()) release(*locks_.of_whole_range());
+  CAIRN_ASSERT_MSG(!is_locked_for_snapshot() || locks_.of_whole_range()->intent_order == 0,
+                   "the locks of an intent would lapse");
+  if (is_locked_for_snapshot()) release(*locks_.of_whole_range());
 }
 
 // ---- holders ----
@@ -603,13 +608,13 @@ void TransactionParticipant::note_effects(const CommandCall& call, std::string_v
   if (!change_waiters_.empty())
     change_waiters_.changed(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
-  if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
+  if (is_locked_for_snapshot() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }
 
 void TransactionParticipant::break_shared_locks(std::string_view key) {
-  for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
-       holder = locks_.in_the_way(key, false))
+  for (const Holder* holder = locks_.conflicting_holder(key, false);
+       holder != nullptr && holder->mode == LockMode::kShared; holder = locks_.conflicting_holder(key, false))
     release(*holder);
 }
 
@@ -629,7 +634,7 @@ void TransactionParticipant::drop_origin(NodeId node) {
 bool TransactionParticipant::holds_up_others(NodeId node) const {
   if (queues_.held(WaitsFor::kLock) == 0) return false;
   const auto is_its = [node](const Holder* holder) { return holder != nullptr && origin_of(holder->id) == node; };
-  const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.in_the_way(key, false)); };
+  const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.conflicting_holder(key, false)); };
   return std::ranges::any_of(queues_.all(), [&](const auto& entry) {
     const WaitingCommand& waiting = entry.second;
     if (waiting.command.target().node == node) return false;

@@ -63,11 +63,11 @@ class TransactionParticipant {
   }
   // True: a transaction has locked the key, or it is reserved for a blocked client.
   bool locks(std::string_view key) const {
-    return (!locks_.empty() && !is_cut() && locks_.in_the_way(key, false) != nullptr) ||
+    return (!locks_.empty() && !is_locked_for_snapshot() && locks_.conflicting_holder(key, false) != nullptr) ||
            (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
   // True: a cluster-wide snapshot (a cut) has locked the range, so writes wait.
-  bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
+  bool is_locked_for_snapshot() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
   // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
   void note_write();
   // The id of the long command that blocks all other writes (the write hold), or 0. Reads continue, and so do
@@ -120,27 +120,28 @@ class TransactionParticipant {
   std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
   std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
   Instant oldest_intent(uint64_t before_order);
-  bool whole_is_wanted_before(const WaitingCommand* waiting);
+  bool has_earlier_range_lock_request(const WaitingCommand* waiting);
 
   ReplyDelivery lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
-  void look_after_lock_steps(Instant now);
-  void try_at_once(WaitingCommand& waiting);
-  Instant last_wanted(std::string_view id, Instant arrived) const;
-  bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
+  void prune_lock_requests(Instant now);
+  void try_lock_without_waiting(WaitingCommand& waiting);
+  Instant last_renewed_at(std::string_view id, Instant arrived) const;
+  bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
   ReplyDelivery read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void note_script_time(const TransactionStep& step);
-  bool misses_index(const TransactionStep& step);
+  bool used_outdated_indexes(const TransactionStep& step);
   ReplyDelivery resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  ReplyDelivery forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery forget_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery give_up_locks(const CommandCall& call, RespWriter& reply);
-  std::string_view drain_for_cut(const TransactionStep& step);
-  std::string mark(const TransactionStep& step);
-  ReplyDelivery unmark(const CommandCall& call, RespWriter& reply);
-  ReplyDelivery listen(const CommandCall& call, RespWriter& reply);
+  std::string_view drain_for_snapshot(const TransactionStep& step);
+  std::string write_snapshot_marker(const TransactionStep& step);
+  ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery await_key_change(const CommandCall& call, RespWriter& reply);
   std::string_view renew(const TransactionStep& step);
-  ReplyDelivery confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
+  ReplyDelivery reply_once_confirmed(const CommandCall& call, RespWriter& reply, std::string_view text,
+                                     uint64_t seen_batch);
 
   std::string next_token();
   Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.

@@ -29,17 +29,18 @@ void BlockedAcross::attempt() {
   const std::string ticket = BlockingTicket{.client = {}, .waited = ++attempts_ > 1}.encode();
   std::vector<std::string_view> argv{kAttemptCommand.name, ticket};
   argv.insert(argv.end(), words_.begin(), words_.end());
-  transactions_.submit(
-      {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
-       .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) { answered(reply, rows); }),
-       // The first attempt runs even if the client has closed its sending side, so it still gets an element that is
-       // there.
-       .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
-       .only_reads = !takes_,
-       .watches = true});
+  transactions_.submit({.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
+                        .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) {
+                          on_attempt_reply(reply, rows);
+                        }),
+                        // The first attempt runs even if the client has closed its sending side, so it still gets an
+                        // element that is there.
+                        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
+                        .only_reads = !takes_,
+                        .watches = true});
 }
 
-void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows) {
+void BlockedAcross::on_attempt_reply(std::string_view reply, TransactionReadCache* rows) {
   under_way_ = false;
   if (reply.starts_with(verdict_text(Verdict::kReply))) return finish(reply.substr(1));
   if (rows == nullptr || reply.starts_with('-')) return finish(reply);
@@ -48,10 +49,10 @@ void BlockedAcross::answered(std::string_view reply, TransactionReadCache* rows)
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
     std::ranges::copy_backward(ids, words_.end());
   if (recheck_interval_) schedule(std::min(deadline_, loop_.now() + *recheck_interval_));
-  listen(*rows);
+  await_key_changes(*rows);
 }
 
-void BlockedAcross::listen(TransactionReadCache& rows) {
+void BlockedAcross::await_key_changes(TransactionReadCache& rows) {
   // For each range: one of its keys, for routing, and the watch marks of all its keys.
   std::map<size_t, std::pair<std::string, std::string>> marks;
   for (const std::string& name : keys_) {

@@ -19,8 +19,8 @@ class BlockedAcross final : public BlockedCommand {
 
  private:
   void attempt() override;
-  void answered(std::string_view reply, TransactionReadCache* rows);
-  void listen(TransactionReadCache& rows);
+  void on_attempt_reply(std::string_view reply, TransactionReadCache* rows);
+  void await_key_changes(TransactionReadCache& rows);
   bool key_changed(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
 
   TransactionCoordinator& transactions_;

@@ -15,7 +15,7 @@ void BlockedCommand::schedule(Instant due) {
   CAIRN_ASSERT(!left_);
   table_.due_.erase({std::exchange(due_, due), arrival_});
   if (due != kNever) table_.due_.emplace(std::pair(due, arrival_), this);
-  table_.arm();
+  table_.arm_timer();
 }
 
 // Removes the command from the table. The caller holds a reference, so it is not destroyed here.
@@ -60,7 +60,7 @@ bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   return waits;
 }
 
-void BlockedConnections::arm() {
+void BlockedConnections::arm_timer() {
   if (due_.empty() || due_.begin()->first.first >= armed_) return;
   armed_ = due_.begin()->first.first;
   const auto run = [this, at = armed_] {
@@ -79,7 +79,7 @@ void BlockedConnections::run_due_attempts() {
     command->attempt();
   }
   armed_ = kNever;
-  arm();
+  arm_timer();
 }
 
 }  // namespace cairn::server

@@ -76,7 +76,7 @@ class BlockedConnections : DataPlanePart {
 
  private:
   friend class BlockedCommand;
-  void arm();
+  void arm_timer();
   void run_due_attempts();
 
   RangeRouter& range_router_;

@@ -57,7 +57,7 @@ void BlockedInRange::attempt() {
 }
 
 void BlockedInRange::send() {
-  if (under_way_ == 0 && range_router_.has_split(call_.place)) return hand_over();
+  if (under_way_ == 0 && range_router_.has_split(call_.place)) return reroute();
   if (const RangeId now = range_router_.range_at(call_.place, key_).value_or(range_);
       now != range_ && under_way_ == 0) {
     range_ = now;  // The new range has no receipts of the old one.
@@ -91,18 +91,18 @@ void BlockedInRange::send() {
   call.argv = argv;
   if (CAIRN_PLANTED("pop-loses-level")) call.target.consistency = Consistency::kDefault;
   const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
-  range_router_.ask(call, range_,
-                    while_blocked([this, term = ticket.term, attempt = ticket.attempt, waits](std::string_view reply) {
-                      if (waits && is_verdict(reply, Verdict::kNothing)) return answered_without_queueing(attempt);
-                      const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
-                      harmless ? answered(attempt, verdict_text(Verdict::kAgain)) : answered(attempt, reply);
-                    }));
+  range_router_.ask(
+      call, range_, while_blocked([this, term = ticket.term, attempt = ticket.attempt, waits](std::string_view reply) {
+        if (waits && is_verdict(reply, Verdict::kNothing)) return on_unqueued_reply(attempt);
+        const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
+        harmless ? on_attempt_reply(attempt, verdict_text(Verdict::kAgain)) : on_attempt_reply(attempt, reply);
+      }));
 }
 
 // Routes the command again, once no attempt is in flight. If an attempt's reply was lost, it may have popped an
 // element, and then the command ends instead.
-void BlockedInRange::hand_over() {
-  if (unsure_) return conclude();
+void BlockedInRange::reroute() {
+  if (unsure_) return finish_with_verdict();
   if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_without_element();
   leave();
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
@@ -112,23 +112,23 @@ void BlockedInRange::hand_over() {
 
 // A reply with an element ends the command at once, because its receipt stops all other attempts. Any other reply ends
 // it only when no attempt can pop an element any more.
-void BlockedInRange::answered(uint64_t attempt, std::string_view reply) {
+void BlockedInRange::on_attempt_reply(uint64_t attempt, std::string_view reply) {
   if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
-  take_note(attempt, reply);
+  record_reply(attempt, reply);
   if (--under_way_ > 0) return;
   if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send();
-  conclude();
+  finish_with_verdict();
 }
 
 // The leader needed a background thread to find nothing, as for a CLAIM among many pending entries, and so has not
 // queued the client. The next renewal looks at all keys again.
-void BlockedInRange::answered_without_queueing(uint64_t attempt) {
+void BlockedInRange::on_unqueued_reply(uint64_t attempt) {
   ticket_.waited = false;
-  if (end_ || !verdict_.empty() || table_.stopped()) return answered(attempt, verdict_text(Verdict::kAgain));
+  if (end_ || !verdict_.empty() || table_.stopped()) return on_attempt_reply(attempt, verdict_text(Verdict::kAgain));
   --under_way_;
 }
 
-void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
+void BlockedInRange::record_reply(uint64_t attempt, std::string_view reply) {
   if (is_indeterminate(outcome_of(reply))) last_before_loss_ = shared_.last_attempt;
   const bool withdrawn = is_verdict(verdict_, Verdict::kNothing);
   if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // A retry would wait for the same missing replicas.
@@ -167,7 +167,7 @@ void BlockedInRange::take_note(uint64_t attempt, std::string_view reply) {
   }
 }
 
-void BlockedInRange::conclude() {
+void BlockedInRange::finish_with_verdict() {
   if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
   if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
   if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();

@@ -37,11 +37,11 @@ class BlockedInRange final : public BlockedCommand {
   storage::AppliedPosition last_applied() const;
   LogIndex committed() const;  // A lower bound of the commit index of the range's log.
   void send();
-  void hand_over();
-  void answered(uint64_t attempt, std::string_view reply);
-  void answered_without_queueing(uint64_t attempt);
-  void take_note(uint64_t attempt, std::string_view reply);
-  void conclude();
+  void reroute();
+  void on_attempt_reply(uint64_t attempt, std::string_view reply);
+  void on_unqueued_reply(uint64_t attempt);
+  void record_reply(uint64_t attempt, std::string_view reply);
+  void finish_with_verdict();
 
   Shared& shared_;
   BlockingTicket ticket_;
@@ -50,7 +50,7 @@ class BlockedInRange final : public BlockedCommand {
   RangeId range_;
   bool takes_;
   Duration renew_every_;
-  size_t under_way_ = 0;           // This many attempts have not answered.
+  size_t under_way_ = 0;           // The number of unanswered attempts.
   size_t losses_ = 0;              // The number of consecutive attempts whose outcome is unknown.
   bool unsure_ = false;            // An attempt whose reply was lost may have popped an element.
   uint64_t last_before_loss_ = 0;  // The attempts up to this number were sent before the last loss of a reply.

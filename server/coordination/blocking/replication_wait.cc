@@ -27,11 +27,11 @@ void ReplicationWait::attempt() {
   unanswered_ = ranges_.size();
   for (Range& range : ranges_) {
     range_router_.ask_leader(kRangeStatusCommand, range.id,
-                             while_blocked([this, &range](std::string_view reply) { heard(range, reply); }));
+                             while_blocked([this, &range](std::string_view reply) { on_range_status(range, reply); }));
   }
 }
 
-void ReplicationWait::heard(Range& range, std::string_view reply) {
+void ReplicationWait::on_range_status(Range& range, std::string_view reply) {
   if (const std::optional<RangeId> merged = range_router_.range_at(range.place, range.key);
       outcome_of(reply) == Outcome::kRangeChanged && merged) {
     range.id = *merged;

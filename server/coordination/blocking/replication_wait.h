@@ -28,7 +28,7 @@ class ReplicationWait final : public BlockedCommand {
     bool committed = true;
   };
   void attempt() override;
-  void heard(Range& range, std::string_view reply);
+  void on_range_status(Range& range, std::string_view reply);
   void answer();
   int64_t followers() const { return std::ranges::min_element(ranges_, {}, &Range::followers)->followers; }
   bool committed() const { return std::ranges::all_of(ranges_, &Range::committed); }

@@ -314,7 +314,7 @@ void KeyspaceEvictor::evict() {
       paused_until_ = loop_.now() + kEvictionPause;  // The range splits, or its leader changes.
       continue;
     }
-    if (const FeedQueue* feed = replica->backlog().feed; feed != nullptr && feed->holds_upkeep()) {
+    if (const FeedQueue* feed = replica->backlog().feed; feed != nullptr && feed->throttles_expiry_and_eviction()) {
       later.push_back(std::move(victim));
       wake_after(kEvictionPause);
       continue;

@@ -24,7 +24,7 @@ SizeLimits::~SizeLimits() = default;
 
 // Returns the limit that applies now. Nothing is evicted during an import, because later pieces of a value need the
 // earlier ones. A restore may even exceed the limit, because the backup of a busy cache is slightly larger than that.
-SizeLimit SizeLimits::enforced(KeyspaceId keyspace, SizeLimit limit) const {
+SizeLimit SizeLimits::effective_limit(KeyspaceId keyspace, SizeLimit limit) const {
   const Imports imports = node_.directory.imports();
   const auto import = imports.find(keyspace);
   if (import == imports.end()) return limit;
@@ -58,7 +58,7 @@ void SizeLimits::follow_directory() {
     if (!evictor)
       evictor =
           std::make_unique<KeyspaceEvictor>(static_cast<const DataPlanePart&>(*this), ranges_, router_, uses_, id);
-    evictor->set_limit(enforced(id, limit));
+    evictor->set_limit(effective_limit(id, limit));
   }
 }
 
@@ -104,7 +104,7 @@ void SizeLimits::wrote(const Replica& replica, size_t bytes) {
 
 // A connection that selected a database number without a keyspace holds a placeholder id until its next command with
 // keys. This returns the real id if the keyspace has been created since.
-KeyspaceId SizeLimits::resolved(KeyspaceId keyspace) const {
+KeyspaceId SizeLimits::resolve_placeholder(KeyspaceId keyspace) const {
   if (!is_vacant(keyspace)) return keyspace;
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (vacant_keyspace(record.number) == keyspace) return id;
@@ -113,7 +113,7 @@ KeyspaceId SizeLimits::resolved(KeyspaceId keyspace) const {
 }
 
 SizeLimit SizeLimits::limit_of(KeyspaceId keyspace) const {
-  const auto found = limits_.find(resolved(keyspace));
+  const auto found = limits_.find(resolve_placeholder(keyspace));
   return found != limits_.end() ? found->second : SizeLimit();
 }
 
@@ -126,18 +126,18 @@ CacheState SizeLimits::state_of(KeyspaceId keyspace) const {
 }
 
 std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {
-  const auto evictor = evictors_.find(resolved(keyspace));
+  const auto evictor = evictors_.find(resolve_placeholder(keyspace));
   return evictor != evictors_.end() ? std::optional(evictor->second->size()) : std::nullopt;
 }
 
 std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit) const {
-  KeyspaceRecord record = node_.directory.keyspace(resolved(keyspace));
+  KeyspaceRecord record = node_.directory.keyspace(resolve_placeholder(keyspace));
   record.limit = limit;
   return size_limit_objection(record, node_.level());
 }
 
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
-  const KeyspaceId id = resolved(keyspace);
+  const KeyspaceId id = resolve_placeholder(keyspace);
   if (is_vacant(id)) {
     return system_rows_.fill_vacancy(id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
       reply.starts_with('-') ? done(reply) : change_limit(id, change, done);

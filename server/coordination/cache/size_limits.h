@@ -43,8 +43,8 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   void change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) override;
 
  private:
-  KeyspaceId resolved(KeyspaceId keyspace) const;
-  SizeLimit enforced(KeyspaceId keyspace, SizeLimit limit) const;
+  KeyspaceId resolve_placeholder(KeyspaceId keyspace) const;
+  SizeLimit effective_limit(KeyspaceId keyspace, SizeLimit limit) const;
 
   Ranges& ranges_;
   RangeRouter& router_;

@@ -21,7 +21,7 @@ namespace cairn::server {
 namespace {
 // Chooses the keyspace again by the current prefix rules, which this node may not have known when the command arrived.
 // If they assign its keys to different keyspaces, it stays unchanged and the leader refuses it.
-CommandCall by_present_rules(CommandCall call, const KeyspaceChoices& choices) {
+CommandCall apply_prefix_rules(CommandCall call, const KeyspaceChoices& choices) {
   if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
   std::optional<KeyspaceId> taker;
   bool together = true;
@@ -200,7 +200,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
 }
 
 bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
-  const CommandCall call = by_present_rules(waited, hub_.keyspaces);
+  const CommandCall call = apply_prefix_rules(waited, hub_.keyspaces);
   if (range_router_.deleted(call.place.keyspace)) {
     range_router_.deliver(call.target, kKeyspaceDeleted);
     return true;
@@ -234,13 +234,13 @@ bool CommandRouter::block(const CommandCall& call) {
   return true;
 }
 
-bool CommandRouter::answers_early(const WrittenSlots& written) const {
+bool CommandRouter::acks_before_commit(const WrittenSlots& written) const {
   const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
   return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
 }
 
 int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
-  if (answers_early(written)) return 0;
+  if (acks_before_commit(written)) return 0;
   size_t fewest = node_.directory.nodes().size();
   for (const auto& [range, bounds] : node_.directory.ranges()) {
     if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
@@ -262,7 +262,7 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) add(keyspace, span);
   }
   CopyRequest wanted = request;
-  wanted.early = answers_early(written);
+  wanted.early = acks_before_commit(written);
   if (!ranges.empty())
     blocked_.add(
         std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));

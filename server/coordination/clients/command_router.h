@@ -102,7 +102,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
     const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
     return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
   }
-  bool answers_early(const WrittenSlots& written) const;
+  bool acks_before_commit(const WrittenSlots& written) const;
   bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.
 
   // command_router_everywhere.cc
@@ -118,7 +118,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
                          uint64_t import);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
-  bool asks_for_share(const CommandCall& call) const;
+  bool covers_only_own_slots(const CommandCall& call) const;
   void request(const Request& request, Done done);
 
   DataPlaneHost& host_;

@@ -97,11 +97,11 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
   place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
   Replica* replica = ranges_.at(place);
   const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
-  if (replica == nullptr || !replica->leads() || replica->convergent() || asks_for_share(call)) return false;
+  if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call)) return false;
   return replica->read_at_once(call, reply);
 }
 
-bool CommandRouter::asks_for_share(const CommandCall& call) const {
+bool CommandRouter::covers_only_own_slots(const CommandCall& call) const {
   if (whole() || !is_default(call.place.keyspace) || (call.spec->flags & kWrite) != 0 ||
       call.spec->form == CommandForm::kClusterScan)
     return false;
@@ -124,7 +124,7 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
     return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get())
         ->start(call.argv, ranges_.map());
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
-  if (asks_for_share(call)) slots = advertised_slots(node_.directory, node_.identity.node);
+  if (covers_only_own_slots(call)) slots = advertised_slots(node_.directory, node_.identity.node);
   std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get())
       ->start(call.argv, std::move(slots));
 }
@@ -166,7 +166,8 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
   keyspaces.pop_back();
   const bool takes_all = flush.spec->form == CommandForm::kAllKeyspaces;
   // A count asks only one replica of a convergent range, which may lack keys that the flush would find.
-  if (consensus::is_convergent(keyspace) || ((takes_all || flush.place.database == 0) && indexes_.has_named(keyspace)))
+  if (consensus::is_convergent(keyspace) ||
+      ((takes_all || flush.place.database == 0) && indexes_.has_client_indexes(keyspace)))
     return done(true);
   const bool of_one_database = !takes_all && is_default(keyspace) && has_databases(*this);
   const auto count_keys = [=, this](const KeyCountDone& counted) {
@@ -245,7 +246,7 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
 void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
                                       bool flushed, uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
-  const bool counts = call.spec->evaluate == nullptr, share = asks_for_share(call);
+  const bool counts = call.spec->evaluate == nullptr, share = covers_only_own_slots(call);
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
   // indexes.
   const auto refusal = [=, this] {
@@ -253,12 +254,12 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
     return fence_refusal(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
   };
   // A flush drops the indexes first. Otherwise a global index would lose the entries of keys written during the flush.
-  if (!counts && call.place.database == 0 && indexes_.has_named(keyspace)) {
+  if (!counts && call.place.database == 0 && indexes_.has_client_indexes(keyspace)) {
     if (const std::string_view error = refusal(); !error.empty())
       return loop_.run_later([this, target = call.target, reply = error_of_parts(error_reply(error), flushed)] {
         range_router_.deliver(target, reply);
       });
-    return indexes_.drop_named(keyspace, [=, this](std::string_view error) {
+    return indexes_.drop_client_indexes(keyspace, [=, this](std::string_view error) {
       if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true, import);
       range_router_.deliver(call.target, error_of_parts(error, flushed));
     });
@@ -281,9 +282,9 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (!counts && call.place.database == 0 && indexes_.has_named(keyspace) && refusal().empty())
+    if (!counts && call.place.database == 0 && indexes_.has_client_indexes(keyspace) && refusal().empty())
       // Drop the indexes that were created during the flush.
-      indexes_.drop_named(keyspace, [](std::string_view /*error*/) {});
+      indexes_.drop_client_indexes(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
       return ask_keyspaces(call, keyspaces, kNever, some, import);
     if (!error.empty())

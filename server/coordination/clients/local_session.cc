@@ -20,7 +20,7 @@ Session& LocalSession::open(SessionOptions options) {
   CAIRN_ASSERT(!session_);
   session_ = std::make_unique<Session>(router_.new_session_id(), router_, std::move(options));
   router_.add_session(*session_);
-  router_.hub().set_local_owner(session_->id(), [this] { schedule_turn(); });
+  router_.hub().set_local_owner(session_->id(), [this] { schedule_processing(); });
   return *session_;
 }
 
@@ -37,7 +37,7 @@ void LocalSession::run(std::string_view commands, Done done, size_t kept_max) {
   done_ = std::move(done);
   kept_max_ = kept_max;
   session_->on_input(commands);
-  schedule_turn();
+  schedule_processing();
 }
 
 void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void(Result<std::string>)> done) {
@@ -59,11 +59,11 @@ void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void
 
 // The work is deferred, because the session reports output while a delivery or another client's command is on the
 // stack.
-void LocalSession::schedule_turn() {
-  if (!std::exchange(turn_scheduled_, true)) router_.hub().run_after(0, life_.guard([this] { take_turn(); }));
+void LocalSession::schedule_processing() {
+  if (!std::exchange(turn_scheduled_, true)) router_.hub().run_after(0, life_.guard([this] { process_session(); }));
 }
 
-void LocalSession::take_turn() {
+void LocalSession::process_session() {
   turn_scheduled_ = false;
   if (!done_) return;
   if (session_->yields()) session_->go_on();
@@ -74,7 +74,7 @@ void LocalSession::take_turn() {
   const bool answered = session_->idle() && session_->input_bytes() == 0 && !replies_.empty();
   if (answered || session_->wants_close()) return std::exchange(done_, {})(std::exchange(replies_, {}), answered);
   // The session sends no notification for output that the calls above have produced, so check for it here.
-  if (session_->yields() || !output.empty()) schedule_turn();
+  if (session_->yields() || !output.empty()) schedule_processing();
 }
 
 }  // namespace cairn::server

@@ -48,8 +48,8 @@ class LocalSession {
   void run_for_restore(const RestoreBatch& batch, std::function<void(Result<std::string> replies)> done);
 
  private:
-  void schedule_turn();
-  void take_turn();
+  void schedule_processing();
+  void process_session();
 
   CommandRouter& router_;
   std::unique_ptr<Session> session_;

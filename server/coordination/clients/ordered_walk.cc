@@ -16,13 +16,13 @@ bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 
 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
-  set_out(argv);
+  start_from_arguments(argv);
   all_ = left_;
-  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
+  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { on_cursor_position(position); });
   loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
 }
 
-void OrderedWalk::set_out(Argv argv) {
+void OrderedWalk::start_from_arguments(Argv argv) {
   ScanOptions options;
   switch (form_) {
     case CommandForm::kKeys:
@@ -55,7 +55,7 @@ void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
        [this, next](std::string_view reply) { (this->*next)(reply); });
 }
 
-void OrderedWalk::resumed(std::string_view position) {
+void OrderedWalk::on_cursor_position(std::string_view position) {
   left_.start = position;
   ask();
 }
@@ -115,7 +115,7 @@ void OrderedWalk::ask_long_values() {
   const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
   if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
-  if (complete_ == items_.size()) return more();
+  if (complete_ == items_.size()) return continue_or_finish();
   send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
 }
 
@@ -127,7 +127,7 @@ void OrderedWalk::long_value(std::string_view reply) {
   ask_long_values();
 }
 
-void OrderedWalk::more() {
+void OrderedWalk::continue_or_finish() {
   if (form_ == CommandForm::kRandomKey) {
     if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
     if (ended_) left_.start.clear();

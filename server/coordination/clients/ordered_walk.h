@@ -25,16 +25,16 @@ class OrderedWalk final : public RangeWalk {
   };
   using Step = void (OrderedWalk::*)(std::string_view reply);
 
-  void set_out(Argv argv);
+  void start_from_arguments(Argv argv);
   void send_words(const std::vector<std::string>& words, Step next);
-  void resumed(std::string_view position);
+  void on_cursor_position(std::string_view position);
   void ask() override;
   void rewind() override;
   void page(std::string_view reply);
   bool take_items(std::string_view items, uint64_t count);
   void ask_long_values();
   void long_value(std::string_view reply);
-  void more();
+  void continue_or_finish();
   void finish();
 
   const sharding::RangeMap* map_ = nullptr;

@@ -99,7 +99,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
     cursor->left.from = std::move(page->next);
-    if (!page->keys.empty()) owner_.indexes_.want_labels(call_.place.keyspace);
+    if (!page->keys.empty()) owner_.indexes_.request_label_index(call_.place.keyspace);
     for (std::string& key : page->keys) {
       if (choices_.keyspace_of(selected_, key) == call_.place.keyspace) cursor->keys.push_back(std::move(key));
     }
@@ -255,16 +255,16 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
 // A remote-write client drops its samples after a permanent error. So a node reports a missing keyspace only if its
 // directory is known to be current.
 void TimeSeriesCommandRunner::open(const std::string& name, Done<KeyspaceId> done) {
-  if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(judge(name, true));
+  if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(resolve_keyspace(name, true));
   const auto is_current = [this] {
     return hub_.shared != nullptr && hub_.shared->currency() == ClusterWideValues::Currency::kCurrent &&
            hub_.keyspaces.known;
   };
   loop_.poll_until(loop_.now() + kKeyspacesAwaited, is_current,
-                   [this, name, is_current, done = std::move(done)] { done(judge(name, is_current())); });
+                   [this, name, is_current, done = std::move(done)] { done(resolve_keyspace(name, is_current())); });
 }
 
-Result<KeyspaceId> TimeSeriesCommandRunner::judge(const std::string& name, bool current) const {
+Result<KeyspaceId> TimeSeriesCommandRunner::resolve_keyspace(const std::string& name, bool current) const {
   if (!current) return Error{ErrorCode::kUnavailable, "this node cannot tell whether its keyspaces are current"};
   if (node_.level() < kSeriesLevel) return Error{ErrorCode::kUnavailable, needs_level("a time series", kSeriesLevel)};
   const std::optional<KeyspaceId> keyspace = node_.directory.keyspace_named(name);

@@ -55,7 +55,7 @@ class TimeSeriesCommandRunner : DataPlanePart {
  private:
   class Searching;
   class Storing;
-  Result<KeyspaceId> judge(const std::string& name, bool current) const;
+  Result<KeyspaceId> resolve_keyspace(const std::string& name, bool current) const;
 
   Ranges& ranges_;
   RangeRouter& range_router_;

@@ -16,13 +16,13 @@ constexpr Duration kImageAwaited = 5 * kSecond;
 
 void CutImages::marked(Replica& replica, uint64_t cut) {
   if (!CAIRN_PLANTED("late-checkpoint") || replica.range() == kSystemRange)
-    return hold(replica, cut, replica.applied());
+    return capture_image(replica, cut, replica.applied());
   loop_.run_after(10 * kMillisecond, [this, range = replica.range(), cut, mark = replica.applied()] {
-    if (Replica* later = ranges_.find(range)) hold(*later, cut, mark);
+    if (Replica* later = ranges_.find(range)) capture_image(*later, cut, mark);
   });
 }
 
-void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
+void CutImages::capture_image(Replica& replica, uint64_t cut, LogIndex mark) {
   Held& held = held_[cut];
   held.lease_end = loop_.now() + kCutLease;
   const std::shared_ptr<Part> part = held.parts[{replica.range(), mark}] = std::make_shared<Part>();
@@ -40,7 +40,7 @@ void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
            replica->applier().sound();
   };
   loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
-    if (ready() && !node_.full.own) hold(*ranges_.find(convergent), cut, {});
+    if (ready() && !node_.full.own) capture_image(*ranges_.find(convergent), cut, {});
     open(cut, convergent, {}, done);
   });
 }

@@ -56,7 +56,7 @@ class CutImages : DataPlanePart {
     // The snapshots of the replicas, by range and log index. A repeated request may snapshot one range twice.
     std::map<std::pair<RangeId, LogIndex>, std::shared_ptr<Part>> parts;
   };
-  void hold(Replica& replica, uint64_t cut, LogIndex mark);
+  void capture_image(Replica& replica, uint64_t cut, LogIndex mark);
   const Part* find(uint64_t cut, RangeId range, LogIndex mark) const;
 
   const Ranges& ranges_;

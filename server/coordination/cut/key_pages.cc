@@ -66,7 +66,7 @@ std::string collect(storage::PinnedRows& rows, const storage::RowPage& page, Pag
 
 // Writes the RDB record that selects a database only when a key follows, because Redis rejects a database number beyond
 // its configuration.
-std::string& in_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t database) {
+std::string& select_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t database) {
   if (std::exchange(named, database) != database)
     rdb::put_length(page.bytes += static_cast<char>(rdb::kDatabaseRecord), database);
   return page.bytes;
@@ -176,7 +176,8 @@ class PageReader {
       if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
       return false;
     }
-    if (has_record && !record_.empty()) (begun ? page_.bytes : in_database(page_, named_, number_of(ctx_))) += record_;
+    if (has_record && !record_.empty())
+      (begun ? page_.bytes : select_database(page_, named_, number_of(ctx_))) += record_;
     if (page_request_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
     if (!complete) return false;
     // A hash whose fields have all expired has no record.
@@ -347,7 +348,7 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     if (page_request.counts)
       page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting}, rdb::checksum(*record));
     if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
-    if (!page_request.survey && !page_request.only_counts) in_database(page, named, range.number) += *record;
+    if (!page_request.survey && !page_request.only_counts) select_database(page, named, range.number) += *record;
   }
   if (!page_request.counts) page.checksum = rdb::checksum(page.bytes, page_request.checksum);
   return page;

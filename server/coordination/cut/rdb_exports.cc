@@ -42,11 +42,11 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       self->page_request_.now_ms = cut->wall_ms;
       self->page_request_.skips_unreadable = self->all_.node_.level() >= kUnreadableKeysLevel;
       self->cut_ = std::move(*cut);
-      self->directory_ ? self->go_on() : self->fail("ERR this node has dropped the moment, because its disk is full");
+      self->directory_ ? self->advance() : self->fail("ERR this node has dropped the moment, because its disk is full");
     });
   }
 
-  void go_on() {
+  void advance() {
     Session* session = all_.hub_.find(session_);
     if (!done_) return;
     if (session == nullptr || session->client().closing) return fail("ERR the connection is closed");
@@ -75,7 +75,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (directory_) all_.cuts_.keep(cut_.id);
     if (unsent_.empty() && framed()) add_progress();
     if (unsent_.empty() && page_request_.survey) unsent_ = "\n";
-    go_on();
+    advance();
   }
 
   // A plain RDB stream cannot carry an error, so closing the connection is the only way to report one.
@@ -154,7 +154,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     }
     page_request_.place = page.place;
     if (page.place.empty()) ++part_;
-    go_on();
+    advance();
   }
 
   void name_unreadable(const KeyPage::Odd& key) {
@@ -195,7 +195,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     page_request_.survey = false;
     page_request_.checksum = rdb::checksum(head);
     part_ = 1;
-    go_on();
+    advance();
   }
 
   void end_file() {
@@ -203,7 +203,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     put_u64(tail, rdb::checksum(tail, page_request_.checksum));
     add_bytes(tail);
     complete_ = true;
-    go_on();
+    advance();
   }
 
   void end(std::string_view reply) {
@@ -245,7 +245,7 @@ void RdbExports::begin(uint64_t session, ReplyDone done) {
 void RdbExports::output_sent(uint64_t session) {
   if (!running_.contains(session)) return;
   loop_.run_later([weak = std::weak_ptr(running_[session])] {
-    if (const auto running = weak.lock()) running->go_on();
+    if (const auto running = weak.lock()) running->advance();
   });
 }
 

@@ -41,8 +41,8 @@ FeedQueue* FeedPublisher::queue_of(RangeId range) {
 }
 
 // Steps use QUORUM whatever the durability of the two keyspaces, so that their effects survive the loss of this node.
-void FeedPublisher::ask(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words,
-                        ReplyDone done) {
+void FeedPublisher::send_step(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words,
+                              ReplyDone done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   const CommandCall call{&spec, argv, {keyspace, sharding::key_slot(argv[1])}, 2, {{}, Consistency::kQuorum}};
   auto later = [this, done = std::move(done)](std::string_view reply) {
@@ -52,7 +52,7 @@ void FeedPublisher::ask(const CommandSpec& spec, KeyspaceId keyspace, const std:
                     loop_.now() + kLeaderAwaited);
 }
 
-bool FeedPublisher::succeeded(RangeId range, bool of_maintenance, std::string_view reply) {
+bool FeedPublisher::record_outcome(RangeId range, bool of_maintenance, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (FeedQueue* queue = queue_of(range))
     queue->note_outcome(of_maintenance, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
@@ -73,20 +73,21 @@ void FeedPublisher::publish(RangeId range, Done done) {
   queue->set_range_count(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
   const FeedQueue::Turn turn = queue->next_turn();
   if (!queue->next_page.empty()) return append(range, turn, std::exchange(queue->next_page, {}), done);
-  take(range, turn, turn.after,
-       [this, range, turn, done = std::move(done)](std::string_view reply) { taken(range, turn, reply, done); });
+  read_page(range, turn, turn.after, [this, range, turn, done = std::move(done)](std::string_view reply) {
+    on_page_read(range, turn, reply, done);
+  });
 }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the loop owns the task
 
-void FeedPublisher::take(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done) {
-  ask(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
-      feeds::take_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
+void FeedPublisher::read_page(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done) {
+  send_step(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
+            feeds::take_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
 }
 
-void FeedPublisher::taken(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done) {
+void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done) {
   const std::string_view bytes = page_in(reply);
   const auto page = feeds::Page::decode(bytes);
   if (!page) {
-    (void)succeeded(range, false, reply.starts_with('-') ? reply : "-ERR a row of the queue is malformed\r\n");
+    (void)record_outcome(range, false, reply.starts_with('-') ? reply : "-ERR a row of the queue is malformed\r\n");
     return done(kAfterFailedStep);
   }
   FeedQueue* queue = queue_of(range);
@@ -122,13 +123,13 @@ void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::stri
   });
   if (!appended.is_last) {
     both->begin();
-    take(range, turn, appended.rows.back().number, [pages, both](std::string_view reply) {
+    read_page(range, turn, appended.rows.back().number, [pages, both](std::string_view reply) {
       pages->following = page_in(reply);  // After an error the next step takes that page itself.
       both->end(true);
     });
   }
-  ask(feeds::kAppendCommand, keyspace, words,
-      [this, range, both](std::string_view reply) { both->end(succeeded(range, false, reply)); });
+  send_step(feeds::kAppendCommand, keyspace, words,
+            [this, range, both](std::string_view reply) { both->end(record_outcome(range, false, reply)); });
 }
 
 void FeedPublisher::maintain_stream(RangeId range, Done done) {
@@ -143,14 +144,15 @@ void FeedPublisher::maintain_stream(RangeId range, Done done) {
       [this, range, done = std::move(done)](bool are_told) { create_or_trim_stream(range, !are_told, done); });
   for (const EndedFeed& feed : untold) {
     all->begin();
-    ask(feeds::kEndCommand, feed.keyspace,
-        {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
-        [this, range, all, id = feed.id](std::string_view reply) {
-          // If a prefix rule has taken over the stream's key, the stream did not exist, so it needs no final entry.
-          const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
-          if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
-          all->end(is_told);
-        });
+    send_step(feeds::kEndCommand, feed.keyspace,
+              {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
+              [this, range, all, id = feed.id](std::string_view reply) {
+                // If a prefix rule has taken over the stream's key, the stream did not exist, so it needs no final
+                // entry.
+                const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
+                if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
+                all->end(is_told);
+              });
   }
   all->end(true);
 }
@@ -164,12 +166,12 @@ void FeedPublisher::create_or_trim_stream(RangeId range, bool has_untold_ends, D
   }
   const feeds::Delivery delivery = delivery_of(range, *queue);
   const Feed& feed = queue->feed();
-  ask(feeds::kTendCommand, feed.keyspace,
-      {std::string(feeds::kTendCommand.name), std::string(feed.stream), delivery.encode(), ""},
-      [this, range, done = std::move(done), has_begun = delivery.is_everywhere](std::string_view reply) {
-        const bool is_well = succeeded(range, true, reply);
-        done(reply == ":1\r\n" ? 0 : is_well && !has_begun ? kTendAtFirstEvery : kTendEvery);
-      });
+  send_step(feeds::kTendCommand, feed.keyspace,
+            {std::string(feeds::kTendCommand.name), std::string(feed.stream), delivery.encode(), ""},
+            [this, range, done = std::move(done), has_begun = delivery.is_everywhere](std::string_view reply) {
+              const bool is_well = record_outcome(range, true, reply);
+              done(reply == ":1\r\n" ? 0 : is_well && !has_begun ? kTendAtFirstEvery : kTendEvery);
+            });
 }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the loop owns the task
 
 }  // namespace cairn::server

@@ -28,13 +28,13 @@ class FeedPublisher : DataPlanePart {
 
  private:
   FeedQueue* queue_of(RangeId range);  // Null: this node takes no commands for the range.
-  void take(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done);
-  void taken(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
+  void read_page(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done);
+  void on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
   void append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
   void create_or_trim_stream(RangeId range, bool has_untold_ends, Done done);
   feeds::Delivery delivery_of(RangeId range, FeedQueue& queue);
-  bool succeeded(RangeId range, bool of_maintenance, std::string_view reply);
-  void ask(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words, ReplyDone done);
+  bool record_outcome(RangeId range, bool of_maintenance, std::string_view reply);
+  void send_step(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words, ReplyDone done);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

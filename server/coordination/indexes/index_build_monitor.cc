@@ -21,12 +21,13 @@ void IndexBuildMonitor::tick() {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent == IndexRecord::kBuilt || !index.failure.empty()) continue;
       if (next_look_.try_emplace({keyspace, index.definition.id}, kNever).second)
-        look_at(keyspace, index.definition, index.percent);
+        poll_progress(keyspace, index.definition, index.percent);
     }
   }
 }
 
-void IndexBuildMonitor::look_at(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent) {
+void IndexBuildMonitor::poll_progress(KeyspaceId keyspace, const search::Definition& definition,
+                                      uint8_t known_percent) {
   const uint32_t index = definition.id;
   const auto rest = [this, keyspace, index, began = loop_.now()](std::string_view /*reply*/) {
     next_look_[{keyspace, index}] = loop_.now() + std::min((loop_.now() - began) * kRestOfLook, 2 * kSecond);

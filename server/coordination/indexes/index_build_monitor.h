@@ -15,7 +15,7 @@ class IndexBuildMonitor : DataPlanePart {
   void tick();
 
  private:
-  void look_at(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent);
+  void poll_progress(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

@@ -70,7 +70,7 @@ void IndexMaintenance::step(Name name) {
   ++running_.at(name.second);
   if (name.second >= kPublishFeed) {
     chores_.at(name).again = false;
-    auto done = [this, name](std::optional<Duration> pause) { pause ? end_step(name, *pause) : go_on(name, {}); };
+    auto done = [this, name](std::optional<Duration> pause) { pause ? end_step(name, *pause) : continue_at(name, {}); };
     return name.second == kMaintainStream ? feeds_.maintain_stream(name.first, done) : feeds_.publish(name.first, done);
   }
   counters_.indexes.steps.add_owned();
@@ -89,15 +89,15 @@ void IndexMaintenance::step(Name name) {
                          2,
                          {{}, Consistency::kQuorum}};
   auto done = [this, name, began = loop_.now()](std::string_view reply) {
-    Task next = [this, name, reply = std::string(reply)] { stepped(name, reply); };
-    const Duration rest = name.second == kPass ? rest_of_pass(loop_.now() - began) : 0;
+    Task next = [this, name, reply = std::string(reply)] { on_step_reply(name, reply); };
+    const Duration rest = name.second == kPass ? pause_after_pass_step(loop_.now() - began) : 0;
     rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(rest, std::move(next)));
   };
   range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
 }
 
 // Counts a step of a pass, and returns the pause that follows it.
-Duration IndexMaintenance::rest_of_pass(Duration step_time) {
+Duration IndexMaintenance::pause_after_pass_step(Duration step_time) {
   const bool is_long = ++pass_steps_ > kStepsOfBriefPasses;
   return has_served_others() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
 }
@@ -109,13 +109,13 @@ bool IndexMaintenance::has_served_others() {
   return loop_.now() < yields_until_;
 }
 
-void IndexMaintenance::stepped(Name name, std::string_view reply) {
+void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {
   auto done = decode_bulk<indexing::MaintenanceStep>(reply);
   const Replica* replica = ranges_.find(name.first);
   if (!done || replica == nullptr) return end_step(name, kAfterTrouble);
   if (!done->keys.empty()) return publish(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
   chores_.at(name).published.clear();
-  go_on(name, std::move(done->next));
+  continue_at(name, std::move(done->next));
 }
 
 void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next) {
@@ -137,7 +137,7 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
       // Run another step, because a publication may leave some terms for the next one.
       if (name.second == kDrain) chores_.at(name).again = true;
-      return go_on(name, next, pause);
+      return continue_at(name, next, pause);
     }
     if (take_head(reply).type == '*') {
       const auto index = static_cast<uint64_t>(take_head(reply).number);
@@ -155,7 +155,7 @@ void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::
   transactions_.submit({.command = command, .done = std::move(done), .alone = true});
 }
 
-void IndexMaintenance::go_on(Name name, std::string next, Duration pause) {
+void IndexMaintenance::continue_at(Name name, std::string next, Duration pause) {
   Chore& chore = chores_.at(name);
   chore.position = std::move(next);
   if (!chore.position.empty()) return end_step(name, pause);

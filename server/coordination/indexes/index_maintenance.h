@@ -46,11 +46,11 @@ class IndexMaintenance : DataPlanePart {
   void queue(Name name, Duration pause);
   void run_queued();
   void step(Name name);
-  Duration rest_of_pass(Duration step_time);
+  Duration pause_after_pass_step(Duration step_time);
   bool has_served_others();
-  void stepped(Name name, std::string_view reply);
+  void on_step_reply(Name name, std::string_view reply);
   void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
-  void go_on(Name name, std::string next, Duration pause = 0);
+  void continue_at(Name name, std::string next, Duration pause = 0);
   void end_step(Name name, Duration pause);
 
   Ranges& ranges_;

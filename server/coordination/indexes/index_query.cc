@@ -106,7 +106,7 @@ void IndexQuery::ask_ranges() {
 
 void IndexQuery::ask(const CommandSpec& spec,
                      std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
-  RangeBroadcast all = question_for(spec, call_);
+  RangeBroadcast all = broadcast_for(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
     error.empty() ? self->make_reply() : self->end(error);
@@ -122,7 +122,7 @@ RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string
           [this, from, to](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t keys = 0;
-            std::string error = take(reply, next, keys);
+            std::string error = add_page(reply, next, keys);
             if (error.empty() && next <= from) error = kUnreadableIndexPage;
             return error.empty() ? page(next, to) : RangeBroadcast::Part{.error = std::move(error)};
           }};
@@ -137,13 +137,13 @@ RangeBroadcast::Part IndexQuery::page(const Keys& keys, size_t first, size_t end
           [this, keys, first, end](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t done = 0;
-            std::string error = take(reply, next, done);
+            std::string error = add_page(reply, next, done);
             if (error.empty() && done == 0) error = kUnreadableIndexPage;
             return error.empty() ? page(keys, first + done, end) : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 
-std::string IndexQuery::take(std::string_view reply, std::string& next, uint64_t& keys) {
+std::string IndexQuery::add_page(std::string_view reply, std::string& next, uint64_t& keys) {
   if (!done_) return std::string(kQueryTimedOut);
   auto page = decode_bulk<indexing::QueryPage>(reply);
   if (!page) return std::string(kUnreadableIndexPage);

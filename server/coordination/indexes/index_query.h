@@ -48,7 +48,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   RangeBroadcast::Part page(const std::string& from, const std::string& to);
   RangeBroadcast::Part page(const Keys& keys, size_t first, size_t end);
   // Adds one page to the result. Returns an error reply, or nothing.
-  std::string take(std::string_view reply, std::string& next, uint64_t& keys);
+  std::string add_page(std::string_view reply, std::string& next, uint64_t& keys);
   void ask_ranked_keys();
   void make_reply();
   std::string with_profile(const std::string& reply) const;
@@ -62,7 +62,7 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   MemoryReservation memory_;  // Counts what `maker_` holds.
   enum class Pass : uint8_t { kOnly, kRanks, kRankedRows };
   Pass pass_ = Pass::kOnly;
-  uint32_t rankings_ = 0;  // This often the query has asked for ranks.
+  uint32_t rankings_ = 0;  // How often the query has asked for ranks.
   const Instant began_;
   TimerId timeout_ = 0;
   std::vector<std::string> terms_;  // The terms that are still to be tried, the next one last.

@@ -32,7 +32,7 @@ RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
   return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
 }
 
-RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call) {
+RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call) {
   RangeBroadcast all{{&page, {}, call.place, 2, call.target}, kNever, {}, {}, true};
   if (all.call.target.consistency == Consistency::kSession) all.call.target.consistency = Consistency::kDefault;
   return all;
@@ -42,7 +42,7 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, const se
                       IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index.id),
                           counts ? indexing::counting_word(index) : ""};
-  RangeBroadcast all = question_for(indexing::kIndexStatusCommand, call);
+  RangeBroadcast all = broadcast_for(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
   };

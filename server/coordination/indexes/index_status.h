@@ -26,6 +26,6 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, const se
 // rows between two positions.
 RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
                                   const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
-RangeBroadcast question_for(const CommandSpec& page, const CommandCall& call);
+RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call);
 
 }  // namespace cairn::server

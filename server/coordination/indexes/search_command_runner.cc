@@ -31,7 +31,7 @@ bool finds_by_terms(const IndexRecord::Index& index) {
 }
 
 // Returns the arguments of the query. FT.PROFILE and FT.EXPLAIN wrap another command, which this extracts.
-Result<std::vector<std::string_view>> words_of_question(const CommandSpec& spec, Argv argv) {
+Result<std::vector<std::string_view>> query_arguments(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = spec.name.starts_with("FT.EXPLAIN") ? "FT.SEARCH" : spec.name;
   if (spec.name != "FT.PROFILE") return words;
@@ -54,8 +54,8 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
 
 // The system range keeps no receipts, so a lost reply leaves the outcome unknown. Dropping an index can safely be
 // retried, because index ids are never reused.
-void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
-                    ReplyDone done) {
+void ask_system_range(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
+                      ReplyDone done) {
   shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
     if (request.kind != Request::Kind::kDropIndex || outcome_of(reply) != Outcome::kUnknown || loop.now() >= deadline)
       return done(reply);
@@ -63,7 +63,7 @@ void ask_group_zero(SystemRowStore& shared, const Loop& loop, const Request& req
       second.starts_with(kNoSuchThing) ? shared.spread(done) : done(second.starts_with('-') ? doubt : second);
     };
     loop.run_later(
-        [&shared, &loop, request, deadline, settle] { ask_group_zero(shared, loop, request, deadline, settle); });
+        [&shared, &loop, request, deadline, settle] { ask_system_range(shared, loop, request, deadline, settle); });
   });
 }
 }  // namespace
@@ -109,7 +109,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   if (name.starts_with("FT.DROP")) return drop(call, *index);
   if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
   if (name == "FT.CURSOR") return use_cursor(call, *index);
-  if (name == "FT.INFO") return inform(call, *index);
+  if (name == "FT.INFO") return answer_info(call, *index);
   if (!index->failure.empty())
     return refuse(call, "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
   name.starts_with("FT.EXPLAIN") ? explain(call, *index) : query(call, *index);
@@ -124,7 +124,7 @@ void SearchCommandRunner::create(const CommandCall& call) {
   if (const Result<void> fits = fit_to_level(*index, node_.level()); !fits) return refuse(call, fits.error().message);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
   request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
-          delivery(call), index->scope == search::Scope::kGlobal);
+          reply_callback(call), index->scope == search::Scope::kGlobal);
 }
 
 void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
@@ -135,21 +135,23 @@ void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
   const bool deletes = has_option != older;
   const Request dropped{
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.lasting_id()};
-  if (!deletes) return request(dropped, delivery(call));
+  if (!deletes) return request(dropped, reply_callback(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
   auto question = search::SearchRequest::parse(index.definition, words);
   if (!question) return refuse(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words)};
   plan.deletes = true;
-  std::make_shared<IndexQuery>(asker_, call, std::move(plan), [this, dropped, deliver = delivery(call)](auto reply) {
-    if (reply.starts_with('-')) return deliver(reply);
-    request(dropped, [deliver](std::string_view second) {
-      // It is fine if another client has dropped the index first. After any other error, the index remains but its
-      // documents are deleted.
-      const bool failed = outcome_of(second) != Outcome::kDone;
-      deliver(failed ? error_of_parts(second, true) : second);
-    });
-  })->start();
+  std::make_shared<IndexQuery>(asker_, call, std::move(plan),
+                               [this, dropped, deliver = reply_callback(call)](auto reply) {
+                                 if (reply.starts_with('-')) return deliver(reply);
+                                 request(dropped, [deliver](std::string_view second) {
+                                   // It is fine if another client has dropped the index first. After any other error,
+                                   // the index remains but its documents are deleted.
+                                   const bool failed = outcome_of(second) != Outcome::kDone;
+                                   deliver(failed ? error_of_parts(second, true) : second);
+                                 });
+                               })
+      ->start();
 }
 
 // The leader of the system range applies the change to the latest definition, so no concurrent change is lost.
@@ -159,7 +161,7 @@ void SearchCommandRunner::change(const CommandCall& call, const Index& index) {
   const Request wanted = index_change(call.place.keyspace, words);
   if (wanted.text.size() > kIndexRecordBytesMax)
     return refuse(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
-  request(wanted, delivery(call), words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
+  request(wanted, reply_callback(call), words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
 }
 
 void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index) {
@@ -174,7 +176,7 @@ void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index
   if (in.more()) in.reject();
   if (failure.failed()) return refuse(call, failure.error().message);
   const SearchCursors::Owner owner = owner_of_cursors(call, index);
-  if (reads) return cursors_.read(owner, id, rows, call.proto, delivery(call));
+  if (reads) return cursors_.read(owner, id, rows, call.proto, reply_callback(call));
   cursors_.remove(owner, id) ? answer(call, "+OK\r\n") : refuse(call, "Cursor does not exist");
 }
 
@@ -187,7 +189,7 @@ void SearchCommandRunner::list(const CommandCall& call) {
   answer(call, std::move(bytes));
 }
 
-void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::answer_info(const CommandCall& call, const Index& index) {
   const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
   const search::IndexFigures known{
       .building = false,
@@ -197,8 +199,8 @@ void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
       .cursors_of_node = cursors_.size(),
       .cursors_max = SearchCursors::kCursorsMax};
   if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
-  const auto tell = [index, known, proto = call.proto, deliver = delivery(call)](const indexing::StatusPage& all,
-                                                                                 std::string_view error) {
+  const auto tell = [index, known, proto = call.proto, deliver = reply_callback(call)](const indexing::StatusPage& all,
+                                                                                       std::string_view error) {
     if (!error.empty()) return deliver(error);
     // A global index counts as built when this node uses its terms.
     const bool built = all.slots_built == sharding::kSlots &&
@@ -219,7 +221,7 @@ void SearchCommandRunner::inform(const CommandCall& call, const Index& index) {
 }
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
-  const auto parsed = search::SearchRequest::parse(index.definition, *words_of_question(*call.spec, call.argv));
+  const auto parsed = search::SearchRequest::parse(index.definition, *query_arguments(*call.spec, call.argv));
   if (!parsed) return refuse(call, parsed.error().message);
   const search::SearchRequest& question = **parsed;
   const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
@@ -244,7 +246,7 @@ void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
 
 void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   counters_.indexes.queries.add_owned();
-  const auto words = words_of_question(*call.spec, call.argv);
+  const auto words = query_arguments(*call.spec, call.argv);
   if (!words) return refuse(call, words.error().message);
   auto question = search::SearchRequest::parse(index.definition, *words);
   if (!question) return refuse(call, question.error().message);
@@ -263,20 +265,20 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   plan.may_rank_first = node_.level() >= kRankedPagesLevel;
   plan.memory = node_.memory.get();
   plan.make_room = [this] { return cursors_.close_abandoned(); };
-  std::make_shared<IndexQuery>(asker_, call, std::move(plan), delivery(call))->start();
+  std::make_shared<IndexQuery>(asker_, call, std::move(plan), reply_callback(call))->start();
 }
 
-bool SearchCommandRunner::has_named(KeyspaceId keyspace) const {
+bool SearchCommandRunner::has_client_indexes(KeyspaceId keyspace) const {
   return std::ranges::any_of(node_.directory.indexes(keyspace).record.indexes, is_named);
 }
 
-void SearchCommandRunner::drop_named(KeyspaceId keyspace, ReplyDone done) {
+void SearchCommandRunner::drop_client_indexes(KeyspaceId keyspace, ReplyDone done) {
   request({.kind = Request::Kind::kDropIndex, .slot = keyspace.value},
           [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
 }
 
 // A keyspace with numbered databases gets no label index, because an index would prevent SWAPDB.
-void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
+void SearchCommandRunner::request_label_index(KeyspaceId keyspace) {
   if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
     return;
   if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
@@ -290,29 +292,29 @@ void SearchCommandRunner::want_labels(KeyspaceId keyspace) {
 void SearchCommandRunner::request(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
-  ask_group_zero(system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
-                 [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
-                   std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
-                   if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
-                   if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
-                   const auto all_follow = [this, keyspace,
-                                            version = node_.directory.indexes(keyspace).record.version] {
-                     return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
-                       const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
-                       return row.index_version >= version && !row.order.fences;
-                     });
-                   };
-                   loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
-                                    [this, done, text] { loop_.run_later([done, text] { done(text); }); });
-                 });
+  ask_system_range(system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
+                   [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
+                     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+                     if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
+                     if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
+                     const auto all_follow = [this, keyspace,
+                                              version = node_.directory.indexes(keyspace).record.version] {
+                       return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
+                         const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
+                         return row.index_version >= version && !row.order.fences;
+                       });
+                     };
+                     loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
+                                      [this, done, text] { loop_.run_later([done, text] { done(text); }); });
+                   });
 }
 
-ReplyDone SearchCommandRunner::delivery(const CommandCall& call) {
+ReplyDone SearchCommandRunner::reply_callback(const CommandCall& call) {
   return [&router = asker_.router, target = call.target](std::string_view reply) { router.deliver(target, reply); };
 }
 
 void SearchCommandRunner::answer(const CommandCall& call, std::string reply) {
-  loop_.run_later([deliver = delivery(call), reply = std::move(reply)] { deliver(reply); });
+  loop_.run_later([deliver = reply_callback(call), reply = std::move(reply)] { deliver(reply); });
 }
 
 void SearchCommandRunner::refuse(const CommandCall& call, std::string_view error) { answer(call, error_reply(error)); }

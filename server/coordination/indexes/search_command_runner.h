@@ -20,12 +20,12 @@ class SearchCommandRunner : DataPlanePart {
 
   void execute(const CommandCall& call) { execute(call, false); }
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
-  bool has_named(KeyspaceId keyspace) const;
-  void drop_named(KeyspaceId keyspace, ReplyDone done);
+  bool has_client_indexes(KeyspaceId keyspace) const;
+  void drop_client_indexes(KeyspaceId keyspace, ReplyDone done);
   // Closes the cursors whose index is gone, and an abandoned one if memory is short. Call it at each tick.
   void close_unused_cursors();
   // Asks the cluster to create an index of the labels of time series, because a search has filtered by labels.
-  void want_labels(KeyspaceId keyspace);
+  void request_label_index(KeyspaceId keyspace);
 
  private:
   using Index = IndexRecord::Index;
@@ -37,19 +37,19 @@ class SearchCommandRunner : DataPlanePart {
   void change(const CommandCall& call, const Index& index);
   void use_cursor(const CommandCall& call, const Index& index);
   void list(const CommandCall& call);
-  void inform(const CommandCall& call, const Index& index);
+  void answer_info(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void query(const CommandCall& call, const Index& index);
   // Sends a request to the leader of the system range. `done` gets a reply for the client.
   void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
-  ReplyDone delivery(const CommandCall& call);
+  ReplyDone reply_callback(const CommandCall& call);
   void answer(const CommandCall& call, std::string reply);
   void refuse(const CommandCall& call, std::string_view error);
 
   const IndexAsker asker_;
   SystemRowStore& system_rows_;
   SearchCursors cursors_;
-  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which want_labels() has asked in the last seconds.
+  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which request_label_index() has asked in the last seconds.
 };
 
 }  // namespace cairn::server

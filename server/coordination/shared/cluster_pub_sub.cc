@@ -107,11 +107,11 @@ void ClusterPubSub::tick(Instant now) {
 void ClusterPubSub::met(NodeId node) {
   if (!peers_.empty() || audience_->any(Topic::kChannel) || audience_->any(Topic::kPattern) ||
       audience_->any(Topic::kShardChannel) || audience_->any(Topic::kChanges) || audience_->any(Topic::kCommands)) {
-    tell_listeners(node);
+    send_subscriptions(node);
   }
 }
 
-void ClusterPubSub::tell_listeners(NodeId node) {
+void ClusterPubSub::send_subscriptions(NodeId node) {
   tell(node, {.kind = Notice::Kind::kListenersAnew});
   for (uint16_t topic = 0; topic < kTopics; ++topic) {
     for (const auto& [name, counts] : audience_->names(static_cast<Topic>(topic))) {
@@ -139,20 +139,20 @@ void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
     peer.changed = {};
     deliver({.kind = Notice::Kind::kAllChanged});
     tell(from.node, {.kind = Notice::Kind::kAskListeners});
-    tell_listeners(from.node);
+    send_subscriptions(from.node);
   }
   while (!in.at_end()) {
     auto notice = Notice::decode(in);
     if (!notice) return;
-    take(from.node, std::move(*notice));
+    on_notice(from.node, std::move(*notice));
   }
 }
 
-void ClusterPubSub::take(NodeId from, Notice notice) {
+void ClusterPubSub::on_notice(NodeId from, Notice notice) {
   switch (notice.kind) {
-    case Notice::Kind::kListeners: return take_listeners(from, notice);
+    case Notice::Kind::kListeners: return on_subscription(from, notice);
     case Notice::Kind::kListenersAnew: return audience_->forget(from);
-    case Notice::Kind::kAskListeners: return tell_listeners(from);
+    case Notice::Kind::kAskListeners: return send_subscriptions(from);
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
         return tell(from, {.kind = Notice::Kind::kConfirmed, .data = answer_to(notice), .number = notice.number});
@@ -161,13 +161,13 @@ void ClusterPubSub::take(NodeId from, Notice notice) {
       });
     case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // The sender has validated the script.
-    case Notice::Kind::kChanged: return take_change(from, std::move(notice));
+    case Notice::Kind::kChanged: return on_key_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
     default: return deliver(std::move(notice));
   }
 }
 
-void ClusterPubSub::take_listeners(NodeId from, const Notice& notice) {
+void ClusterPubSub::on_subscription(NodeId from, const Notice& notice) {
   if (notice.slot >= kTopics) return;
   const auto topic = static_cast<Topic>(notice.slot);
   // A node that starts tracking keys has missed earlier invalidations, so invalidate everything there.

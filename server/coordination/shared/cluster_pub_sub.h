@@ -56,8 +56,9 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void tick(Instant now);
   // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
   // iteration of the event loop. It may give work to local replicas.
-  void send_homewards();
-  void end_turn();  // Sends the queued messages and key changes to the other nodes. Call it after send_homewards().
+  void send_to_home_ranges();
+  void
+  end_turn();  // Sends the queued messages and key changes to the other nodes. Call it after send_to_home_ranges().
 
  private:
   struct Peer {
@@ -93,9 +94,9 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   // cluster_pub_sub.cc
   void flush(NodeId node, Peer& peer);
   uint64_t queued_for(NodeId node) const;
-  void tell_listeners(NodeId node);
-  void take(NodeId from, Notice notice);
-  void take_listeners(NodeId from, const Notice& notice);
+  void send_subscriptions(NodeId node);
+  void on_notice(NodeId from, Notice notice);
+  void on_subscription(NodeId from, const Notice& notice);
   std::set<NodeId> nodes_within_reach() const;
   void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
   std::string answer_to(const Notice& request);
@@ -105,7 +106,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void send_message(RangeId range, Notice message);
   void send_change(NodeId client_node, Notices notices);
   void tell_before_reply(NodeId node, const Notice& notice);
-  void take_change(NodeId from, Notice notice);
+  void on_key_change(NodeId from, Notice notice);
   void deliver(Notice notice);
   bool is_repeated(const Notice& message);
 

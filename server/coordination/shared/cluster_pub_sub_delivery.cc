@@ -94,7 +94,7 @@ void ClusterPubSub::send_message(RangeId range, Notice message) {
   if (here) deliver(std::move(message));
 }
 
-void ClusterPubSub::send_homewards() {
+void ClusterPubSub::send_to_home_ranges() {
   std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
   for (auto& [slot, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
@@ -140,7 +140,7 @@ void ClusterPubSub::send_change(NodeId client_node, Notices notices) {
   }
 }
 
-void ClusterPubSub::take_change(NodeId from, Notice notice) {
+void ClusterPubSub::on_key_change(NodeId from, Notice notice) {
   std::vector<std::string>& keys = peers_[from].changed;
   keys.push_back(std::move(notice.name));
   if (notice.slot != Notice::kMoreKeys || keys.size() == kChangedKeysMax)

@@ -37,19 +37,19 @@ void ClusterUserStore::follow_directory() {
   acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
-  if (table.follow_keyspaces(by_number_)) mend_databases();
+  if (table.follow_keyspaces(by_number_)) repair_database_rules();
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
 }
 
 // Every node attempts this update, and only one of them changes the row.
-void ClusterUserStore::mend_databases() {
+void ClusterUserStore::repair_database_rules() {
   if (std::exchange(mending_, true)) return;
   const auto done = [this](std::string_view reply) {
     loop_.run_after(reply.starts_with('-') ? kStaleAfter : 0, [this] {
       mending_ = false;
       if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).follow_keyspaces(by_number_))
-        mend_databases();
+        repair_database_rules();
     });
   };
   loop_.run_later([this, done] { edit([](acl::UserTable&) { return Result<void>(); }, done, {}); });

@@ -9,8 +9,9 @@
 
 namespace cairn::server {
 
-// Commands need the lease of SystemRowStore, which a node keeps up while it has clients. Data must not stop with group
-// 0, so after a second without an answer the node is stale, and continues. Thread safety: on the range loop.
+// Checking permissions needs the lease of SystemRowStore, which a node renews while it has clients. Commands must not
+// stop when the system range is down, so after a second without an answer the node continues with its stale table.
+// Thread safety: on the range loop.
 class ClusterUserStore final : DataPlanePart, public UserStore {
  public:
   ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);
@@ -23,7 +24,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
 
  private:
   void follow_directory();
-  void mend_databases();
+  void repair_database_rules();
   bool renew();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is current.
   void tick();
   bool outdated() const;

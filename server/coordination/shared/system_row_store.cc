@@ -123,16 +123,16 @@ void SystemRowStore::renew_lease() {
 
 void SystemRowStore::learn_keyspaces(ReplyDone done) {
   learners_.push_back(std::move(done));
-  if (!std::exchange(learning_, true)) loop_.run_later([this] { ask_for_learners(); });
+  if (!std::exchange(learning_, true)) loop_.run_later([this] { catch_up_for_waiters(); });
 }
 
-void SystemRowStore::ask_for_learners() {
+void SystemRowStore::catch_up_for_waiters() {
   CAIRN_ASSERT_MSG(learning_ && !learners_.empty(), "one catch-up at a time serves the callers that wait");
   catch_up([this, learners = std::exchange(learners_, {})](LogIndex index) {
     loop_.run_later([this, learners, index] {
       for (const ReplyDone& done : learners) done(index.value != 0 ? "+OK\r\n" : kSystemUnreachable);
       learning_ = !learners_.empty();
-      if (learning_) ask_for_learners();
+      if (learning_) catch_up_for_waiters();
     });
   });
 }
@@ -140,17 +140,17 @@ void SystemRowStore::ask_for_learners() {
 void SystemRowStore::fill_vacancy(uint32_t number, ReplyDone done) {
   std::vector<ReplyDone>& fillers = fillers_[number];
   fillers.push_back(std::move(done));
-  if (fillers.size() == 1) try_fill(number, loop_.now() + node_.options.wait_for_leader);
+  if (fillers.size() == 1) try_create_keyspace(number, loop_.now() + node_.options.wait_for_leader);
 }
 
 // The request is idempotent, so it is retried even if its outcome is unknown.
-void SystemRowStore::try_fill(uint32_t number, Instant deadline) {
+void SystemRowStore::try_create_keyspace(uint32_t number, Instant deadline) {
   request({.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
     std::string answer = "+OK\r\n";
     if (!hub_.keyspaces.by_number.contains(number)) {
       const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;
       if (!(refused && full) && loop_.now() < deadline)
-        return void(loop_.run_after(kFillPause, [this, number, deadline] { try_fill(number, deadline); }));
+        return void(loop_.run_after(kFillPause, [this, number, deadline] { try_create_keyspace(number, deadline); }));
       answer = !refused ? std::string(kSystemUnreachable)
                         : "-ERR database " + std::to_string(number) +
                               " cannot get a keyspace: " + std::string(reply.substr(kCannotBe.size()));

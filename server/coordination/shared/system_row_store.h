@@ -49,8 +49,8 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   Instant lease_end() const;
   void renew_lease();
   void try_change(Name name, Change change, ReplyDone done, int conflicts);
-  void ask_for_learners();
-  void try_fill(uint32_t number, Instant deadline);
+  void catch_up_for_waiters();
+  void try_create_keyspace(uint32_t number, Instant deadline);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

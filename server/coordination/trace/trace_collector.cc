@@ -57,7 +57,7 @@ void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::fu
   loop_.stopped() ? answer(trace) : loop_.run_later([this, trace] { ask(trace); });
 }
 
-std::set<NodeId> TraceCollector::to_ask(const Open& open) const {
+std::set<NodeId> TraceCollector::nodes_to_ask(const Open& open) const {
   std::set<NodeId> nodes = nodes_named_in(open.parts);
   std::erase_if(nodes, [&](NodeId node) { return node == node_.identity.node || open.silent.contains(node); });
   return nodes;
@@ -67,11 +67,11 @@ void TraceCollector::ask(TraceId trace) {
   const auto open = open_.find(trace);
   if (open == open_.end()) return;
   open->second.parts[node_.identity.node] = {host_.own_part(trace)};
-  host_.ask(trace, to_ask(open->second),
-            [this, trace, now = loop_.now()](RangeReport found) { take(trace, now, std::move(found)); });
+  host_.ask(trace, nodes_to_ask(open->second),
+            [this, trace, now = loop_.now()](RangeReport found) { on_reports(trace, now, std::move(found)); });
 }
 
-void TraceCollector::take(TraceId trace, Instant asked_at, RangeReport found) {
+void TraceCollector::on_reports(TraceId trace, Instant asked_at, RangeReport found) {
   if (!open_.contains(trace)) return;
   Open& open = open_.at(trace);
   open.parts[node_.identity.node] = {host_.own_part(trace)};
@@ -80,7 +80,7 @@ void TraceCollector::take(TraceId trace, Instant asked_at, RangeReport found) {
     open.parts[node] = {std::move(report), asked_at};
   }
   open.silent.insert(found.unreachable.begin(), found.unreachable.end());
-  if (std::ranges::any_of(to_ask(open), [&](NodeId node) { return !open.parts.contains(node); }))
+  if (std::ranges::any_of(nodes_to_ask(open), [&](NodeId node) { return !open.parts.contains(node); }))
     return loop_.run_later([this, trace] { ask(trace); });
   const bool is_late = ++open.rounds >= kTraceRoundsMin && loop_.now() >= open.answered_at + kSettleMax;
   if (is_late || is_settled(open.parts)) return answer(trace);

@@ -44,8 +44,8 @@ class TraceCollector final : public Tracer, DataPlanePart {
     std::set<NodeId> silent = {};  // These nodes have not answered, and are not asked again.
   };
   void ask(TraceId trace);
-  void take(TraceId trace, Instant asked_at, RangeReport found);
-  std::set<NodeId> to_ask(const Open& open) const;
+  void on_reports(TraceId trace, Instant asked_at, RangeReport found);
+  std::set<NodeId> nodes_to_ask(const Open& open) const;
   void answer(TraceId trace);
 
   Host host_;

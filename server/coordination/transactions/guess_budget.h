@@ -20,7 +20,7 @@ class GuessBudget {
   bool may_wait() const { return run.waits < patience_; }
   // Guessing pays off if it discovers many rows compared with the cost of another run. Otherwise the next run waits for
   // more rows before it guesses. Key names derived from the time are never guessed right.
-  void adapt_patience(size_t misses, bool read_time) {
+  void adapt_wait_limit(size_t misses, bool read_time) {
     const bool guesses_paid = misses > run.waits && misses * kCommandsLikeTrip >= run.commands;
     if (!guesses_paid || read_time) patience_ = std::min(patience_ * kPatienceGrowth, kPatienceMax);
   }

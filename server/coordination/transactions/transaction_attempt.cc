@@ -90,32 +90,32 @@ void TransactionAttempt::abandon() {
 void TransactionAttempt::want_first_keys() {
   for (; !unwanted_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unwanted_.pop_back())
     evaluation().want(unwanted_.back());
-  if (unwanted_.empty()) return gather();
-  if (!ends_at_limit()) go_on_later(&TransactionAttempt::want_first_keys);
+  if (unwanted_.empty()) return lock_and_fetch_missing();
+  if (!ends_at_limit()) continue_later(&TransactionAttempt::want_first_keys);
 }
 
 // Locks and reads the missing keys. To avoid deadlocks, it waits only for a range that sorts after all those in which
 // it holds locks.
-void TransactionAttempt::gather() {
+void TransactionAttempt::lock_and_fetch_missing() {
   if (ends_at_limit()) return;
   if (unplaced_.empty()) {
     unplaced_ = evaluation().rows().take_missed();
     std::ranges::reverse(unplaced_);
   }
   for (; !unplaced_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unplaced_.pop_back())
-    place(*unplaced_.back());
-  if (!unplaced_.empty()) return go_on_later(&TransactionAttempt::gather);
+    assign_to_range(*unplaced_.back());
+  if (!unplaced_.empty()) return continue_later(&TransactionAttempt::lock_and_fetch_missing);
   evaluation().parts().resize(shares_.size());
-  if (!place_listing()) return end(plan_.is_group ? End::kApart : End::kLists);
+  if (!assign_listing_to_range()) return end(plan_.is_group ? End::kApart : End::kLists);
   if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate();
   const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
   const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
-  begin_round(&TransactionAttempt::gather);
+  begin_round(&TransactionAttempt::lock_and_fetch_missing);
   if (evaluations_ > 0 || unlocked == shares_.end() || !(plan_.in_order || one_small_share))
-    return send_to_shares(&TransactionAttempt::try_share);
+    return send_to_ranges(&TransactionAttempt::try_lock_range);
   unlocked->whole = plan_.mode == LockMode::kWholeRange;
   ask_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
-  answered();
+  count_reply();
 }
 
 bool TransactionAttempt::ends_at_limit() {
@@ -132,7 +132,7 @@ bool TransactionAttempt::ends_at_limit() {
   return over_;
 }
 
-void TransactionAttempt::place(Key& key) {
+void TransactionAttempt::assign_to_range(Key& key) {
   if (key.share == TransactionReadCache::kNoShare) {
     const std::optional<RangeId> range = sender_.range_of(key.name);
     const auto known = std::ranges::find(shares_.rbegin(), shares_.rend(), range, &RangeShare::range);
@@ -146,7 +146,7 @@ void TransactionAttempt::place(Key& key) {
 
 // False: a script lists the keys of a range that is not locked as a whole. The next attempt locks it, in the proper
 // order.
-bool TransactionAttempt::place_listing() {
+bool TransactionAttempt::assign_listing_to_range() {
   const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
   if (!wanted) return true;
   std::string stand_in = stand_in_key(sender_.keyspace(), wanted->start_after);
@@ -156,7 +156,7 @@ bool TransactionAttempt::place_listing() {
   return false;
 }
 
-size_t TransactionAttempt::try_share(size_t share) {
+size_t TransactionAttempt::try_lock_range(size_t share) {
   if (!shares_[share].needs_rows()) return 0;
   const size_t key_count = std::min(shares_[share].lacking.size(), keys_in_turn_max_);
   ask_rows(share, kTryStep, key_count);
@@ -187,7 +187,7 @@ void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t 
   sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
                [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
                  self->take_rows(share, key_count, request, reply);
-                 self->answered();
+                 self->count_reply();
                });
 }
 
@@ -195,12 +195,12 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
   RangeShare& asked = shares_[share];
   asked.asked = kNever;
   auto answer = RowAnswer::decode(reply);
-  if (!answer) return note_trouble(reply);
+  if (!answer) return record_failure(reply);
   // The same lock token for two ranges means that they have merged.
   const auto has_token = [&](const RangeShare& other) { return &other != &asked && other.token == answer->token; };
-  if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) note_trouble(kLocksLost);
+  if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) record_failure(kLocksLost);
   asked.token = answer->token;
-  if (over_) return let_go();
+  if (over_) return release_locks();
   for (Key* key : std::span(asked.lacking).first(key_count)) {
     if (std::exchange(key->locked, true)) continue;
     key->versions = answer->version_counter;
@@ -214,9 +214,9 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
   }
   // The range has other bounds than this node believes.
-  if (request.keys && !(answer->keys && rows.listing().take(std::move(*answer->keys)))) note_trouble(kLocksLost);
+  if (request.keys && !(answer->keys && rows.listing().take(std::move(*answer->keys)))) record_failure(kLocksLost);
   const auto end = asked.lacking.begin() + static_cast<ptrdiff_t>(key_count);
-  const auto is_complete = [&](const Key* key) { return !rows.lacks_something(*key); };
+  const auto is_complete = [&](const Key* key) { return !rows.has_missing_rows(*key); };
   asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
 }
 
@@ -230,7 +230,7 @@ bool TransactionAttempt::begin_run() {
   if (waits && evaluation().rows().want_first_pages()) return false;
   ++evaluations_;
   if (!waits) return true;
-  evaluation().let_wait(*loop_.coroutines());
+  evaluation().allow_pausing(*loop_.coroutines());
   script_began_ = std::min(script_began_, loop_.now());
   return true;
 }
@@ -238,7 +238,7 @@ bool TransactionAttempt::begin_run() {
 void TransactionAttempt::evaluate() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
-  if (!evaluation().is_paused() && !begin_run()) return gather();
+  if (!evaluation().is_paused() && !begin_run()) return lock_and_fetch_missing();
   const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
   trace_origin(loop_, sender_,
@@ -246,10 +246,10 @@ void TransactionAttempt::evaluate() {
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
   const Evaluated here =
       evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
-  if (here != Evaluated::kTooLong) return evaluated(here);
+  if (here != Evaluated::kTooLong) return on_evaluated(here);
   if (is_group_of_scripts)
-    return ++overruns_ < kOverrunsOfGroupMax ? go_on_later(&TransactionAttempt::evaluate) : end(End::kApart);
-  if (shares_.empty()) return take_any_range();
+    return ++overruns_ < kOverrunsOfGroupMax ? continue_later(&TransactionAttempt::evaluate) : end(End::kApart);
+  if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());
   if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew();
   if (over_) return;
@@ -271,31 +271,31 @@ void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, Scri
     self->run_began_ = kNever;
     self->lent_ = false;
     self->keys_in_turn_ = 0;
-    self->over_ ? self->free_rows() : self->evaluated(*result);
+    self->over_ ? self->free_rows() : self->on_evaluated(*result);
   };
   thread ? loop_.run_long_script(std::move(thread), std::move(work), std::move(done))
          : loop_.run_long_command(std::move(work), std::move(done));
 }
 
 // Locks a dummy key, so that a transaction without keys has a leader too. Messages and SCRIPT KILL need one.
-void TransactionAttempt::take_any_range() {
+void TransactionAttempt::lock_dummy_key() {
   evaluation().rows().want(plan_.id);
-  gather();
+  lock_and_fetch_missing();
 }
 
-void TransactionAttempt::evaluated(Evaluated result) {
+void TransactionAttempt::on_evaluated(Evaluated result) {
   if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
-  if (result == Evaluated::kNeedsRows) return gather();
+  if (result == Evaluated::kNeedsRows) return lock_and_fetch_missing();
   if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
   std::vector<TransactionEvaluator::Part>& parts = evaluation().parts();
   const std::string& messages = evaluation().messages();
-  if (parts.empty() && !messages.empty()) return take_any_range();
+  if (parts.empty() && !messages.empty()) return lock_dummy_key();
   const auto size = [](const TransactionEvaluator::Part& part) {
     return part.effects.bytes().size() + part.notices.size();
   };
   const auto largest = std::ranges::max_element(parts, {}, size);
   if (largest != parts.end()) largest->notices += messages;  // This way the messages are sent before the reply.
-  if (largest == parts.end() || size(*largest) == 0) return confirm();
+  if (largest == parts.end() || size(*largest) == 0) return release_and_confirm_locks();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
     return RowView::Effects{size(part), part.effects.count()}.within(evaluation().part_max());
@@ -310,12 +310,12 @@ void TransactionAttempt::evaluated(Evaluated result) {
 // ---- the end ----
 
 // Releases the locks. If every leader confirms that it still had them, they were all held at one moment.
-void TransactionAttempt::confirm() {
+void TransactionAttempt::release_and_confirm_locks() {
   begin_round(&TransactionAttempt::commit);
-  send_to_shares(&TransactionAttempt::release_share);
+  send_to_ranges(&TransactionAttempt::release_range);
 }
 
-size_t TransactionAttempt::release_share(size_t share) {
+size_t TransactionAttempt::release_range(size_t share) {
   RangeShare& released = shares_[share];
   const std::string token = std::exchange(released.token, {});
   const std::vector<std::string> words = step_words();
@@ -346,10 +346,10 @@ void TransactionAttempt::prepare() {
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
   trace_origin(loop_, sender_, {.kind = TraceStepKind::kPrepareRound, .first = shares_.size() - 1, .second = anchor});
   begin_round(&TransactionAttempt::decide);
-  send_to_shares(&TransactionAttempt::prepare_share);
+  send_to_ranges(&TransactionAttempt::prepare_range);
 }
 
-size_t TransactionAttempt::prepare_share(size_t share) {
+size_t TransactionAttempt::prepare_range(size_t share) {
   if (share == anchor_) return 0;
   send_prepare(share, expect_done());
   return shares_[share].keys.size();
@@ -361,7 +361,7 @@ void TransactionAttempt::decide() {
   deciding_ = true;
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
   trace_origin(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
-  send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->decided(reply); });
+  send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->on_decision_reply(reply); });
 }
 
 void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
@@ -386,12 +386,12 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
 // Handles the reply to the commit step. If its outcome is unknown, the anchor range may still have the decision record.
 // A missing record proves nothing, because it is deleted once all ranges have committed. A present one proves only a
 // majority, which is not enough if the client demands all replicas.
-void TransactionAttempt::decided(std::string_view reply) {
+void TransactionAttempt::on_decision_reply(std::string_view reply) {
   if (reply == kStepDone) return commit();
   const Outcome outcome = outcome_of(reply);
   if (!is_indeterminate(outcome)) {
     deciding_ = false;
-    note_trouble(reply);
+    record_failure(reply);
     return end(trouble_.value_or(End::kAgain), std::string(error_));
   }
   auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
@@ -425,7 +425,7 @@ std::vector<std::string> TransactionAttempt::others() const {
   return keys;
 }
 
-void TransactionAttempt::let_go() {
+void TransactionAttempt::release_locks() {
   CAIRN_ASSERT_MSG(!deciding_, "the intents of a transaction that may have committed would be aborted");
   for (RangeShare& share : shares_) {
     const std::string token = std::exchange(share.token, {});
@@ -447,7 +447,7 @@ void TransactionAttempt::end(End how, std::string_view error) {
   const auto self = shared_from_this();
   error_ = error;
   evaluation_->cancel();
-  if (!deciding_) let_go();
+  if (!deciding_) release_locks();
   if (const Owner owner = std::exchange(owner_, {}); owner.ended)
     owner.ended(how == End::kFailed && plan_.is_group ? End::kApart : how);
   free_rows();
@@ -476,36 +476,36 @@ void TransactionAttempt::begin_round(Next next) {
   ++unanswered_;
 }
 
-void TransactionAttempt::send_to_shares(Send send, size_t first) {
+void TransactionAttempt::send_to_ranges(Send send, size_t first) {
   for (size_t share = first; share < shares_.size() && !trouble_ && !over_; ++share) {
     if (keys_in_turn_ >= keys_in_turn_max_) {
       return run_next_slice(loop_, [self = shared_from_this(), send, share] {
         self->keys_in_turn_ = 0;
-        self->send_to_shares(send, share);
+        self->send_to_ranges(send, share);
       });
     }
     keys_in_turn_ += (this->*send)(share);
   }
-  answered();
+  count_reply();
 }
 
 ReplyDone TransactionAttempt::expect_done() {
   ++unanswered_;
   return [self = shared_from_this()](std::string_view reply) {
-    if (reply != kStepDone) self->note_trouble(reply);
-    self->answered();
+    if (reply != kStepDone) self->record_failure(reply);
+    self->count_reply();
   };
 }
 
-void TransactionAttempt::answered() {
+void TransactionAttempt::count_reply() {
   CAIRN_ASSERT(unanswered_ > 0);
   if (--unanswered_ > 0 || over_) return;
   if (trouble_) return end(*trouble_, std::string(error_));
   if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();
-  go_on_later(next_);
+  continue_later(next_);
 }
 
-void TransactionAttempt::go_on_later(Next next) {
+void TransactionAttempt::continue_later(Next next) {
   Task task = [self = shared_from_this(), next] {
     self->keys_in_turn_ = 0;
     if (!self->over_) ((*self).*next)();
@@ -513,7 +513,7 @@ void TransactionAttempt::go_on_later(Next next) {
   keys_in_turn_ >= keys_in_turn_max_ ? run_next_slice(loop_, std::move(task)) : loop_.run_later(std::move(task));
 }
 
-void TransactionAttempt::note_trouble(std::string_view reply) {
+void TransactionAttempt::record_failure(std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (over_ || trouble_ == End::kFailed) return;
   if (reply == kKeysTaken || reply == kLocksLost || outcome == Outcome::kRangeChanged || outcome == Outcome::kUnknown) {
@@ -539,8 +539,8 @@ void TransactionAttempt::tick() {
   if (silence >= kSilenceMax && plan_.is_group) return end(End::kApart);
   if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax) &&
       std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
-    note_trouble(kLocksLost);
-    return let_go();
+    record_failure(kLocksLost);
+    return release_locks();
   }
   if (now >= renew_at_) renew();
 }

@@ -101,41 +101,41 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   };
 
   void want_first_keys();
-  void gather();
+  void lock_and_fetch_missing();
   bool ends_at_limit();
-  void place(Key& key);
-  bool place_listing();
-  size_t try_share(size_t share);
+  void assign_to_range(Key& key);
+  bool assign_listing_to_range();
+  size_t try_lock_range(size_t share);
   void ask_rows(size_t share, const CommandSpec& spec, size_t key_count);
   void take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
   bool begin_run();
   void evaluate();
   void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
-  void take_any_range();
-  void evaluated(TransactionEvaluator::Result result);
-  void confirm();
+  void lock_dummy_key();
+  void on_evaluated(TransactionEvaluator::Result result);
+  void release_and_confirm_locks();
   void prepare();
   void decide();
-  void decided(std::string_view reply);
+  void on_decision_reply(std::string_view reply);
   void commit();
-  size_t release_share(size_t share);
-  size_t prepare_share(size_t share);
+  size_t release_range(size_t share);
+  size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
   std::vector<std::string> step_words();
   // Returns one key of each range except the one that stores the commit decision.
   std::vector<std::string> others() const;
   void renew();
 
-  // Begins a round of parallel requests, which are sent between this call and answered(). `next` runs when all of them
-  // are answered, unless one has failed.
+  // Begins a round of parallel requests, which are sent between this call and count_reply(). `next` runs when all of
+  // them are answered, unless one has failed.
   void begin_round(Next next);
-  // Sends a request to each range of the transaction, and calls answered().
-  void send_to_shares(Send send, size_t first = 0);
-  void answered();
-  void go_on_later(Next next);
+  // Sends a request to each range of the transaction, and calls count_reply().
+  void send_to_ranges(Send send, size_t first = 0);
+  void count_reply();
+  void continue_later(Next next);
   ReplyDone expect_done();
-  void note_trouble(std::string_view reply);
-  void let_go();
+  void record_failure(std::string_view reply);
+  void release_locks();
   void end(End how, std::string_view error = {});
   void free_rows();
 

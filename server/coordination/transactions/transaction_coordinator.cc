@@ -55,7 +55,7 @@ bool has_many_keys(const OwnedCommand& command) {
 }
 
 // Whether the command never reads a string's value, so that values need not be fetched.
-bool needs_no_text(const CommandSpec& spec) {
+bool ignores_string_values(const CommandSpec& spec) {
   static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
   return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
 }
@@ -87,7 +87,7 @@ bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply)
   const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
       read_at_once(call, reply)) {
-    tally(call);
+    count_for_planner(call);
     return true;
   }
   submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
@@ -147,13 +147,13 @@ void TransactionCoordinator::submit(Member member) {
   if (stopped_) return answer(member, kShuttingDown);
   const uint64_t session = member.command.target().id;
   std::vector<std::string_view> argv;
-  tally(member.command.call(argv));
+  count_for_planner(member.command.call(argv));
   lines_[session].waiting.push_back(std::move(member));
   advance(session);
 }
 
 // A transaction counts as one command of the range of its first key.
-void TransactionCoordinator::tally(const CommandCall& call) {
+void TransactionCoordinator::count_for_planner(const CommandCall& call) {
   if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
@@ -281,7 +281,7 @@ void TransactionCoordinator::start(uint64_t number) {
     const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
         loop_, intent_resolver_, sender, plan_for(group),
         std::make_shared<TransactionEvaluator>(std::move(commands), facts_of(keyspace)),
-        TransactionAttempt::Owner{all_wanted, [this, number](End how) { ended(number, how); }});
+        TransactionAttempt::Owner{all_wanted, [this, number](End how) { on_attempt_ended(number, how); }});
     attempt->start(std::exchange(group.further_keys, {}));
   }
   for (Member& member : unwanted) answer(member, error_reply(kClientClosed));
@@ -304,7 +304,7 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
     const CommandSpec& spec = *member.command.spec();
     writes = writes || !member.only_reads;
     plan.watches = plan.watches || member.watches;
-    plan.without_text = plan.without_text && needs_no_text(spec);
+    plan.without_text = plan.without_text && ignores_string_values(spec);
     plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
     plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
   }
@@ -349,7 +349,7 @@ TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace
   return facts;
 }
 
-void TransactionCoordinator::ended(uint64_t number, End how) {
+void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
   const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
   // Repeat a WATCH that has deleted an expired key, or its own deletion would count as a change.
   if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
@@ -358,7 +358,7 @@ void TransactionCoordinator::ended(uint64_t number, End how) {
   if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
   Group group = std::move(groups_.extract(number).mapped());
   release_followers(group);
-  if (how == End::kApart) return fall_apart(std::move(group.members));
+  if (how == End::kApart) return run_individually(std::move(group.members));
   TransactionMetrics& metrics = counters_.transactions;
   if (how == End::kDone) {
     CAIRN_ASSERT(attempt->evaluation().replies().size() == group.members.size());
@@ -409,7 +409,7 @@ void TransactionCoordinator::try_again(Group& group, End how) {
   start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
 }
 
-void TransactionCoordinator::fall_apart(std::vector<Member> members) {
+void TransactionCoordinator::run_individually(std::vector<Member> members) {
   for (Member& member : std::views::reverse(members)) {
     const uint64_t session = member.command.target().id;
     Line& line = lines_.at(session);

@@ -76,7 +76,7 @@ class TransactionCoordinator : DataPlanePart {
     std::list<Member> waiting = {};
   };
 
-  void tally(const CommandCall& call);
+  void count_for_planner(const CommandCall& call);
   void advance(uint64_t session);
   void run(std::vector<Member> members);
   bool read_at_once(const CommandCall& call, RespWriter& reply);
@@ -91,10 +91,10 @@ class TransactionCoordinator : DataPlanePart {
   void learn_from_scripts(const Group& group, TransactionAttempt& attempt);
   TransactionAttempt::Plan plan_for(Group& group);
   TransactionEvaluator::Facts facts_of(KeyspaceId keyspace) const;
-  void ended(uint64_t number, End how);
+  void on_attempt_ended(uint64_t number, End how);
   void try_again(Group& group, End how);
   void release_followers(Group& group);
-  void fall_apart(std::vector<Member> members);
+  void run_individually(std::vector<Member> members);
   void answer(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
 
   Ranges& ranges_;

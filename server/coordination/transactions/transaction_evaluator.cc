@@ -92,11 +92,11 @@ void TransactionEvaluator::want(std::string_view key) {
   }
 }
 
-void TransactionEvaluator::let_wait(Coroutines& coroutines) {
+void TransactionEvaluator::allow_pausing(Coroutines& coroutines) {
   CAIRN_ASSERT(!is_paused());
   coroutine_ = coroutines.make([this] {
     result_ = run_to_end();
-    if (result_ == Result::kNeedsRows) guessing_.adapt_patience(rows_.misses(), read_time_);
+    if (result_ == Result::kNeedsRows) guessing_.adapt_wait_limit(rows_.misses(), read_time_);
   });
 }
 
@@ -150,7 +150,7 @@ bool TransactionEvaluator::await_fetch() {
   pause(Result::kNeedsRows);
   if (cancelled_) return false;
   for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
-  outdated_ = rows_.has_new_key_due(expiry_stops_at_ms, now_ms());
+  outdated_ = rows_.has_newly_expired_key(expiry_stops_at_ms, now_ms());
   return true;
 }
 
@@ -162,7 +162,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
     running = std::ranges::count(refusals_, Refusal::kNone);
     result = run_commands();
   }
-  if (result == Result::kDone) share_out();
+  if (result == Result::kDone) distribute_effects();
   own_.reset();
   return result;
 }
@@ -198,13 +198,13 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     if (index_updater_) index_updater_->forget();
     end_command();
     if (cancelled_) return Result::kTooLong;
-    if (is_void()) continue;  // Run the later commands anyway, to learn which keys they need.
+    if (must_run_again()) continue;  // Run the later commands anyway, to learn which keys they need.
     if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
     if (status != EvalStatus::kRefused) continue;
     refusals_[i] = refusal;
     break;
   }
-  return is_void() ? Result::kNeedsRows : Result::kDone;
+  return must_run_again() ? Result::kNeedsRows : Result::kDone;
 }
 
 // Stores a UNIQUE violation as the reply of the idempotency token, because a retry could otherwise succeed later. The
@@ -223,8 +223,8 @@ void TransactionEvaluator::remember_refusal(size_t command) {
 // Divides effects and events among the ranges. An event is normally sent by the range of its key, in order with that
 // key's other events. But subscribers pair the two events of a RENAME by their order, so then all events are sent
 // together.
-void TransactionEvaluator::share_out() {
-  CAIRN_ASSERT_MSG(!is_void(), "a run that has guessed would give effects");
+void TransactionEvaluator::distribute_effects() {
+  CAIRN_ASSERT_MSG(!must_run_again(), "a run that has guessed would give effects");
   messages_.clear();
   script_calls_.clear();
   storage::WriteBatch effects;
@@ -291,7 +291,7 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
                                             const RowVisit& visit, PageEnd& end) {
   const RowAnswer::Page* fetched = nullptr;
   while ((fetched = rows_.listing().find(pattern, page.start_after)) == nullptr) {
-    if (is_void()) return RowState::kNeedsRows;
+    if (must_run_again()) return RowState::kNeedsRows;
     rows_.listing().want(pattern, page.start_after);
     if (!await_fetch()) return RowState::kNeedsRows;
   }

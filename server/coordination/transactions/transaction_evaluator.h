@@ -67,7 +67,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   void note_changed_watch() { watch_changed_ = true; }
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().
-  void let_wait(Coroutines& coroutines);
+  void allow_pausing(Coroutines& coroutines);
   // Begins a run, or continues with the paused one. With a `loop` the caller is on that loop, and the run returns
   // kTooLong above its budget. With null the caller is a background thread.
   Result run(Time time, const Loop* loop);
@@ -94,8 +94,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result run_to_end();
   Result run_commands();
   void remember_refusal(size_t command);
-  void share_out();
-  bool is_void() const { return rows_.misses() > 0 || outdated_; }
+  void distribute_effects();
+  bool must_run_again() const { return rows_.misses() > 0 || outdated_; }
   WorkBudget budget() const;
   void pause(Result reason);
   bool await_missed();  // True: rows were missing, and have come.

@@ -31,7 +31,7 @@ bool is_row(const Key& key, std::string_view row_key, char kind) {
 }
 
 // Whether the key's meta row proves that this row does not exist. Requires: the meta row is known.
-bool has_none(const Key& key, std::string_view row_key) {
+bool is_known_absent(const Key& key, std::string_view row_key) {
   const std::string_view version = version_prefix_of(row_key);
   return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
 }
@@ -102,7 +102,7 @@ bool TransactionReadCache::reads_ahead(const Key& key) const {
   return key.all_bytes < key.wanted_bytes && bytes_ < kReadAheadMax;
 }
 
-bool TransactionReadCache::lacks_something(const Key& key) const {
+bool TransactionReadCache::has_missing_rows(const Key& key) const {
   if (!key.has_meta) return true;
   return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || reads_ahead(key));
 }
@@ -121,7 +121,7 @@ Key& TransactionReadCache::want(std::string_view name) {
   key.name = name;
   key.prefix = at->first;
   name_bytes_ += name.size();
-  miss(key);
+  mark_missed(key);
   return key;
 }
 
@@ -139,7 +139,7 @@ Key* TransactionReadCache::key_of(std::string_view row_key) {
   return &want(name);
 }
 
-void TransactionReadCache::miss(Key& key) {
+void TransactionReadCache::mark_missed(Key& key) {
   if (!std::exchange(key.listed, true)) missed_.push_back(&key);
 }
 
@@ -156,7 +156,7 @@ RowResult TransactionReadCache::get(std::string_view row_key) {
   if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
   if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
   // The meta row says nothing about idempotency tokens.
-  if (has_none(*key, row_key) && !sharding::is_token_row(row_key)) return {};
+  if (is_known_absent(*key, row_key) && !sharding::is_token_row(row_key)) return {};
   if (key->all.end.complete) {
     const auto row = first_from(key->all.rows, row_key);
     return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};
@@ -164,14 +164,14 @@ RowResult TransactionReadCache::get(std::string_view row_key) {
   key->seen_bytes += kBytesOfLook;
   if (const auto row = key->rows.find(row_key); row != key->rows.end()) return result_of(row->second);
   key->wanted_rows.emplace(row_key);
-  miss(*key);
+  mark_missed(*key);
   return {RowState::kNeedsRows, {}};
 }
 
 RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
   Key* key = key_of(page.prefix);
   if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix)) want_page(*key, {page, page});
-  if (key == nullptr || !key->has_meta || has_none(*key, page.prefix)) {
+  if (key == nullptr || !key->has_meta || is_known_absent(*key, page.prefix)) {
     end.complete = true;
     return RowState::kFound;
   }
@@ -186,7 +186,7 @@ RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit
   const auto known = key->pages.find(encode_page(page));
   if (known == key->pages.end()) {
     want_page(*key, {page, page});
-    miss(*key);
+    mark_missed(*key);
     return RowState::kNeedsRows;
   }
   end = known->second.end;
@@ -224,12 +224,12 @@ bool TransactionReadCache::want_first_pages() {
   for (Key* key : unread) {
     key->wanted_bytes =
         std::clamp<uint64_t>(kAllFirstPagesBytes / unread.size(), 1, std::min(kFirstPageBytes, read_ahead_from_));
-    if (reads_ahead(*key)) miss(*key);
+    if (reads_ahead(*key)) mark_missed(*key);
   }
   return !missed_.empty();
 }
 
-bool TransactionReadCache::has_new_key_due(uint64_t after_ms, uint64_t until_ms) {
+bool TransactionReadCache::has_newly_expired_key(uint64_t after_ms, uint64_t until_ms) {
   return std::ranges::any_of(std::exchange(new_due_ms_, {}),
                              [&](uint64_t due_ms) { return due_ms > after_ms && due_ms <= until_ms; });
 }

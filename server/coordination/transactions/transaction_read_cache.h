@@ -85,10 +85,10 @@ class TransactionReadCache {
   // Asks once for the first rows of each collection that has rows besides its meta row. False: nothing is left to
   // fetch.
   bool want_first_pages();
-  bool lacks_something(const Key& key) const;
+  bool has_missing_rows(const Key& key) const;
   // True: a key whose meta row has come since the last call, or since begin_evaluation(), expires in (`after_ms`,
   // `until_ms`].
-  bool has_new_key_due(uint64_t after_ms, uint64_t until_ms);
+  bool has_newly_expired_key(uint64_t after_ms, uint64_t until_ms);
 
   // Adds to the request what these keys lack. What exceeds the limits of one request is left to the next one.
   void ask_for(std::span<Key* const> keys, RowRequest& request) const;
@@ -98,7 +98,7 @@ class TransactionReadCache {
 
  private:
   Key* find(std::string_view row_key);
-  void miss(Key& key);
+  void mark_missed(Key& key);
   storage::RowPage bounded(storage::RowPage page) const;
   bool reads_ahead(const Key& key) const;
   void want_page(Key& key, WantedPage page) const;
@@ -108,7 +108,7 @@ class TransactionReadCache {
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;
   Keys keys_;
   std::vector<Key*> missed_;
-  std::vector<uint64_t> new_due_ms_;  // The expiry times that has_new_key_due() looks at.
+  std::vector<uint64_t> new_due_ms_;  // The expiry times that has_newly_expired_key() looks at.
   KeyListing listing_{page_rows_};
   size_t name_bytes_ = 0;
   uint64_t bytes_ = 0;

@@ -24,7 +24,7 @@ void DataPlane::end_turn() {
   host_.hear_links();
   node_.memory->admit_waiting();
   routing_.begin_rounds();
-  coordination_.begin_rounds();
+  coordination_.resolve_blocking_intents();
   for (coordination_.send_round(); driver_.any_touched() || routing_.has_round(); coordination_.send_round()) {
     routing_.send_round();
     driver_.end_turns();

@@ -54,11 +54,11 @@ void AntiEntropy::tick() {
   std::ranges::rotate(ids, std::ranges::upper_bound(ids, attended_));
   for (const RangeId id : ids) {
     ConvergentRange* range = ranges_.find(id);
-    if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) attend(*range);
+    if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) start_due_comparison(*range);
   }
 }
 
-void AntiEntropy::attend(ConvergentRange& range) {
+void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   Known& known = known_[range.id];
   if (known.actor != range.copy->actor() || known.epoch != range.replicas.epoch) {
     known.actor = range.copy->actor();
@@ -69,7 +69,7 @@ void AntiEntropy::attend(ConvergentRange& range) {
   }
   const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
   const bool fills = copies || !range.copy->filled();
-  if (fills && has_fetched_enough(range, known)) return conclude(range, known);
+  if (fills && has_fetched_enough(range, known)) return finish_filling(range, known);
   // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
@@ -120,7 +120,7 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
       filled += range.copy->filled() ? 1 : 0;
     } else if (fetched != known.fetched.end()) {
       filled += fetched->second ? 1 : 0;
-    } else if (exchange_.reaches(node) || !ranges_.is_written_off(range, node)) {
+    } else if (exchange_.reaches(node) || !ranges_.is_considered_lost(range, node)) {
       all = false;
       all_reached = all_reached && !exchange_.reaches(node);
     }
@@ -129,7 +129,7 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 
-void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
+void AntiEntropy::finish_filling(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
   if (!range.copy->filled()) {
     loop_.note(LogLevel::kInfo, range.id, "the replica has received all data");

@@ -76,10 +76,10 @@ class AntiEntropy : DataPlanePart {
   using SessionPointer = std::shared_ptr<Session>;
   using Next = void (AntiEntropy::*)(const SessionPointer&, ConvergentRange&, const Note&, const Source&);
 
-  void attend(ConvergentRange& range);
+  void start_due_comparison(ConvergentRange& range);
   void compare(ConvergentRange& range, NodeId node, bool thorough);
   bool has_fetched_enough(const ConvergentRange& range, const Known& known) const;
-  void conclude(ConvergentRange& range, Known& known);
+  void finish_filling(ConvergentRange& range, Known& known);
 
   void start(RangeId id, NodeId peer, bool thorough, Fetched done);
   // Returns null if the local replica has started over, or the range's replica set has changed, since the comparison

@@ -57,7 +57,7 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
 // ---- ranges ----
 
 // Uses the newer of two descriptors. After a restart, the directory may be older than the replica's own log.
-void ConvergentRangeTable::follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
+void ConvergentRangeTable::update_membership(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
   const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
   const sharding::RangeDescriptor* newest =
       own == nullptr || (row != nullptr && epoch_of(*row) > epoch_of(*own)) ? row : own;
@@ -87,7 +87,8 @@ ConvergentRange* ConvergentRangeTable::find(RangeId id) {
   ConvergentRange& range = found->second;
   const uint64_t serial = range.copy ? range.copy->replica().shape().serial : 0;
   const uint64_t version = node_.directory.ranges_version() + 1;
-  if (range.rows_version_ != version || range.own_serial_ != serial) follow(range, node_.directory.find_range(id));
+  if (range.rows_version_ != version || range.own_serial_ != serial)
+    update_membership(range, node_.directory.find_range(id));
   range.rows_version_ = version;
   range.own_serial_ = serial;
   return &range;
@@ -179,7 +180,7 @@ Duration ConvergentRangeTable::silent_for(NodeId node) const {
   return silent == silent_since_.end() ? 0 : loop_.now() - silent->second;
 }
 
-std::vector<NodeId> ConvergentRangeTable::stand_ins(const ConvergentRange& range) const {
+std::vector<NodeId> ConvergentRangeTable::hint_holders(const ConvergentRange& range) const {
   std::vector<NodeId> nodes;
   for (const auto& span : node_.directory.range_map().spans(range.keyspace)) {
     for (const auto& [node, replica] : node_.directory.find_range(span.range)->members) {
@@ -192,7 +193,7 @@ std::vector<NodeId> ConvergentRangeTable::stand_ins(const ConvergentRange& range
 }
 
 // A site that is entirely silent is not written off, because it may be partitioned and still accept writes.
-bool ConvergentRangeTable::is_written_off(const ConvergentRange& range, NodeId node) const {
+bool ConvergentRangeTable::is_considered_lost(const ConvergentRange& range, NodeId node) const {
   const auto& nodes = node_.directory.nodes();
   const auto record = nodes.find(node);
   if (record == nodes.end()) return node_.directory.all_nodes().contains(node);
@@ -216,7 +217,7 @@ bool ConvergentRangeTable::takes_commands(NodeId node) const {
 // the ranges are spread over the nodes.
 NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   // Wait for the local replica to start. Another site could fail and lose the command.
-  if (range.copy && range.copy->about_to_begin()) return {};
+  if (range.copy && range.copy->is_starting()) return {};
   const NodeId self = exchange_.self();
   const std::vector<NodeId>& present = range.replicas.present;
   const Quorum::Nodes heard = reached(range);

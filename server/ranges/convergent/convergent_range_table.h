@@ -86,13 +86,13 @@ class ConvergentRangeTable : DataPlanePart {
   bool is_local_to_other_site(const ReplyTarget& target) const;
   // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
   // of its keyspace, but none of the range.
-  std::vector<NodeId> stand_ins(const ConvergentRange& range) const;
+  std::vector<NodeId> hint_holders(const ConvergentRange& range) const;
   // Whether the node counts as lost permanently, so that hinted handoff and the purge of tombstones no longer wait for
   // it.
-  bool is_written_off(const ConvergentRange& range, NodeId node) const;
+  bool is_considered_lost(const ConvergentRange& range, NodeId node) const;
 
  private:
-  void follow(ConvergentRange& range, const sharding::RangeDescriptor* row) const;
+  void update_membership(ConvergentRange& range, const sharding::RangeDescriptor* row) const;
   bool takes_commands(NodeId node) const;
   consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
   NodeId choose_origin(const ConvergentRange& range) const;

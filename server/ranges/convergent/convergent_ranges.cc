@@ -64,7 +64,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     const auto vouches = std::make_shared<bool>(false);
     const auto admits = [this, id = range.id, source, vouches] {
       const ConvergentRange& now = *ranges.find(id);
-      *vouches = now.has_sites() || is_witness(now, source);
+      *vouches = now.has_sites() || counts_for_quorum(now, source);
       return now.admits(source);
     };
     const auto done = [this, source, vouches, id = request.id](const ConvergentReplica::Merged& merged) {
@@ -81,14 +81,14 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
 
   // Whether this replica counts for a quorum. It does not if it may have lost acknowledged writes. During a move a new
   // replica counts before it is filled, because the coordinator needs a quorum of the old ones too.
-  bool is_witness(const ConvergentRange& range, const Source& source) const {
+  bool counts_for_quorum(const ConvergentRange& range, const Source& source) const {
     const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
                        !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
     return joins || range.copy->filled();
   }
 
   void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
-    if (!is_witness(range, source)) return exchange.answer(source, request.id, {});
+    if (!counts_for_quorum(range, source)) return exchange.answer(source, request.id, {});
     const auto found = std::make_shared<std::pair<Note, std::string>>();
     range.copy->look(
         request.key,
@@ -106,7 +106,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
 
   // Replaces a corrupt replica with an empty one, but only while other replicas can fill it. Otherwise its data is the
   // best that is left.
-  void renew_if_damaged(RangeId id) {
+  void replace_if_corrupt(RangeId id) {
     const ConvergentRange* range = ranges.find(id);
     const Replica& replica = range->copy->replica();
     if ((!replica.core().suspect() && !replica.core().damaged()) || !node_.directory_loaded) return;
@@ -240,7 +240,7 @@ void ConvergentRanges::tick(Instant now) {
   p.coordinator.tick(now);
   for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
     p.ranges.copy_of(id)->tick();
-    p.renew_if_damaged(id);
+    p.replace_if_corrupt(id);
   }
   p.hints.tick();
   p.anti_entropy.tick();

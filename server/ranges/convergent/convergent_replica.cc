@@ -145,7 +145,7 @@ ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, 
 bool ConvergentReplica::open() const { return replica_.leads(); }
 
 // The wait is limited to a second, in case the disk hangs or is full.
-bool ConvergentReplica::about_to_begin() const { return born_filled_ && !filled() && loop_.now() < made_at_ + kSecond; }
+bool ConvergentReplica::is_starting() const { return born_filled_ && !filled() && loop_.now() < made_at_ + kSecond; }
 
 // Starts with a new actor id, because other replicas may have writes under the old id that this replica has lost.
 void ConvergentReplica::begin() {

@@ -53,7 +53,7 @@ class ConvergentReplica : DataPlanePart {
   bool filled() const { return open() && control_ && control_->filled; }
   // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
   bool surveyed() const { return open() && control_ && surveyed_; }
-  bool about_to_begin() const;  // The replica was created with its range, and will be ready for commands in a moment.
+  bool is_starting() const;  // The replica was created with its range, and will be ready for commands in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 

@@ -67,15 +67,15 @@ void Handover::tick() {
     if (!keeps(id)) {
       host_.release_replicas();
     } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && loop_.now() >= walk->next_at) {
-      walk_on(range, unshared_since_ms(range).value_or(0));
+      hand_over_next_page(range, unshared_since_ms(range).value_or(0));
     }
   }
 }
 
-void Handover::walk_on(ConvergentRange& range, uint64_t since_ms) {
+void Handover::hand_over_next_page(ConvergentRange& range, uint64_t since_ms) {
   std::vector<NodeId> receivers = range.replicas.all;
   std::erase_if(receivers,
-                [&](NodeId node) { return node == exchange_.self() || ranges_.is_written_off(range, node); });
+                [&](NodeId node) { return node == exchange_.self() || ranges_.is_considered_lost(range, node); });
   if (!std::ranges::all_of(receivers, [&](NodeId node) { return exchange_.reaches(node); })) return;
   // Do nothing without receivers, because a partitioned node considers all others lost.
   if (receivers.empty() && range.replicas.all != std::vector{exchange_.self()}) return;

@@ -50,7 +50,7 @@ class Handover : DataPlanePart {
 
   void clear_debts(ConvergentRange& range);
   static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
-  void walk_on(ConvergentRange& range, uint64_t since_ms);
+  void hand_over_next_page(ConvergentRange& range, uint64_t since_ms);
   void compare(const PagePointer& page, const std::string& key, const std::string& row);
   void send(const PagePointer& page, const std::string& key, const std::string& row);
 

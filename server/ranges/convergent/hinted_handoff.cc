@@ -39,7 +39,7 @@ void HintedHandoff::tick() {
     const ConvergentRange* range = ranges_.find(debtor.first);
     if (range != nullptr && range->copy && !range->retired &&
         consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
-        !ranges_.is_written_off(*range, debtor.second)) {
+        !ranges_.is_considered_lost(*range, debtor.second)) {
       if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
@@ -59,7 +59,7 @@ void HintedHandoff::tick() {
       if (copy.surveyed()) stored.emplace_back(holder, range);
     }
   }
-  for (const auto& [holder, range] : stored) hand_on(holder, range);
+  for (const auto& [holder, range] : stored) deliver_stored_hints(holder, range);
 }
 
 void HintedHandoff::send(const Debtor& debtor) {
@@ -155,11 +155,11 @@ bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
 // Stored hints go to the current replicas of the range, whichever replica they were meant for.
 std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.all;
-  std::erase_if(nodes, [&](NodeId node) { return ranges_.is_written_off(range, node); });
+  std::erase_if(nodes, [&](NodeId node) { return ranges_.is_considered_lost(range, node); });
   return nodes.empty() ? range.replicas.all : nodes;
 }
 
-void HintedHandoff::hand_on(RangeId holder, RangeId range) {
+void HintedHandoff::deliver_stored_hints(RangeId holder, RangeId range) {
   const ConvergentRange* target = ranges_.find(range);
   ConvergentReplica* copy = ranges_.copy_of(holder);
   const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
@@ -168,13 +168,13 @@ void HintedHandoff::hand_on(RangeId holder, RangeId range) {
   copy->page_hints(range, [this, holder, range, source = exchange_.source(target->replicas.epoch)](
                               bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
     const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
-    for (const auto& hint : hints) hand_on_row(holder, range, hint, source, all);
+    for (const auto& hint : hints) deliver_stored_hint(holder, range, hint, source, all);
     all->end(true);
   });
 }
 
-void HintedHandoff::hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
-                                const Source& source, const std::shared_ptr<WaitGroup>& all) {
+void HintedHandoff::deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
+                                        const Source& source, const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* target = ranges_.find(range);
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();

@@ -41,9 +41,9 @@ class HintedHandoff : DataPlanePart {
   void count_delivered(RangeId range);
   void send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
   std::vector<NodeId> receivers(const ConvergentRange& range) const;
-  void hand_on(RangeId holder, RangeId range);
-  void hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint, const Source& source,
-                   const std::shared_ptr<WaitGroup>& all);
+  void deliver_stored_hints(RangeId holder, RangeId range);
+  void deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
+                           const Source& source, const std::shared_ptr<WaitGroup>& all);
 
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;

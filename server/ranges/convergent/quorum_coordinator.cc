@@ -33,7 +33,7 @@ uint64_t line_hash(const CommandCall& command) {
 
 // Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
 // sum.
-std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
+std::string combine_key_replies(const CommandSpec& spec, const std::vector<std::string>& replies) {
   const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
   if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
   std::string text;
@@ -97,7 +97,7 @@ void QuorumCoordinator::start_each_key(const CommandCall& command, RangeId range
   const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
   const auto all =
       std::make_shared<WaitGroup>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
-        host_.deliver(target, joint_reply(*spec, *replies));
+        host_.deliver(target, combine_key_replies(*spec, *replies));
       });
   for (size_t i = 0; i < replies->size(); ++i) {
     const std::array argv{command.argv[0], command.argv[i + 1]};
@@ -119,16 +119,16 @@ bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Ca
   const consensus::Quorum quorum = ranges_.quorum(range, call.level(), false);
   if (!writes || quorum.met_by(reached)) return true;
   consensus::Quorum::Nodes helped = reached;
-  size_t stand_ins = sloppy ? ranges_.stand_ins(range).size() : 0;
-  for (consensus::Quorum::Nodes bit = 1; stand_ins > 0 && !quorum.met_by(helped); bit <<= 1) {
+  size_t hint_holders = sloppy ? ranges_.hint_holders(range).size() : 0;
+  for (consensus::Quorum::Nodes bit = 1; hint_holders > 0 && !quorum.met_by(helped); bit <<= 1) {
     if (!quorum.is_helped_by(helped, bit)) continue;
     helped |= bit;
-    --stand_ins;
+    --hint_holders;
   }
   return quorum.met_by(helped);
 }
 
-bool QuorumCoordinator::is_met(const ConvergentRange& range, const Call& call) const {
+bool QuorumCoordinator::has_quorum(const ConvergentRange& range, const Call& call) const {
   consensus::Quorum::Nodes nodes = 0;
   for (const NodeId node : call.answered) nodes |= bit_of(range.replicas, node);
   const bool reading = call.phase == Call::Phase::kReading;
@@ -168,7 +168,7 @@ void QuorumCoordinator::begin(const CallPointer& call) {
         call->level() == Consistency::kDefault)
       return call->next ? pass_on(call) : hand_over(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
-    return again_later(call, &QuorumCoordinator::begin);
+    return retry_later(call, &QuorumCoordinator::begin);
   }
   trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
@@ -184,7 +184,7 @@ void QuorumCoordinator::hand_over(const CallPointer& call) {
   std::vector<std::string_view> argv;
   call->phase = Call::Phase::kOver;
   host_.redispatch(call->command.call(argv), call->range);
-  leave_line(call);
+  dequeue(call);
 }
 
 // Forwards the call to another coordinator, while it keeps its position in the queue. The router cannot simply run the
@@ -204,7 +204,7 @@ void QuorumCoordinator::pass_on(const CallPointer& call) {
                 });
 }
 
-void QuorumCoordinator::again_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
+void QuorumCoordinator::retry_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
   loop_.run_after(kCallPause, [this, call, step, round = ++call->round] {
     if (call->round == round) (this->*step)(call);
   });
@@ -228,12 +228,12 @@ void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) 
     if (call->admitted) large_deadline_ = call->deadline;
   }
   call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
-  leave_line(call);
+  dequeue(call);
 }
 
 // Removes the call from its key's queue. The next calls start in a loop, because recursion over thousands would
 // overflow the stack.
-void QuorumCoordinator::leave_line(const CallPointer& call) {
+void QuorumCoordinator::dequeue(const CallPointer& call) {
   CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
   bytes_ -= call->command.size();
   for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
@@ -241,7 +241,7 @@ void QuorumCoordinator::leave_line(const CallPointer& call) {
   call->command.reset();
   call->row = {};
   call->others = {};
-  leave_large(*call);
+  release_large_budget(*call);
   if (!call->next) return void(lines_.erase(call->line));
   call->next->deadline = std::max(call->next->deadline, call->deadline);
   first_in_line_.push_back(std::move(call->next));

@@ -92,20 +92,20 @@ class QuorumCoordinator : DataPlanePart {
   void hand_over(const CallPointer& call);  // Gives the call to another coordinator.
   void pass_on(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
-  bool is_met(const ConvergentRange& range, const Call& call) const;
+  bool has_quorum(const ConvergentRange& range, const Call& call) const;
   void trace(const Call& call, const consensus::ProtocolEvent& event) const;  // Notes a step if the call is traced.
   void trace_quorum(const Call& call, const char* kind) const;
-  void again_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&));
+  void retry_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&));
   void give_up(const CallPointer& call, std::string_view refusal);
   void finish(const CallPointer& call, std::string_view reply);
-  void leave_line(const CallPointer& call);
+  void dequeue(const CallPointer& call);
 
   // quorum_coordinator_large.cc
   bool is_large(Call& call, const ConvergentRange& range, std::string_view row);
   bool admit_large(const CallPointer& call);
   bool may_take_longer(const Call& call, Instant now);
   void begin_soon(const CallPointer& call);
-  void leave_large(Call& call);
+  void release_large_budget(Call& call);
   void answer_from_rows(const CallPointer& call, const ConvergentRange& range);
   void evaluate_large(const CallPointer& call, ConvergentRange& range);
 
@@ -113,21 +113,21 @@ class QuorumCoordinator : DataPlanePart {
   void read(const CallPointer& call, ConvergentRange& range);
   void ask_readers(const CallPointer& call, ConvergentRange& range, bool all);
   void on_read(const CallPointer& call, const Note& answer, const Source& source);
-  void judge_read(const CallPointer& call, bool failed);
-  void speculate();
+  void check_read_quorum(const CallPointer& call, bool failed);
+  void hedge_slow_reads();
 
   // quorum_coordinator_writes.cc
   KeyContext context_of(Call& call, const ConvergentRange& range);
   void evaluate(const CallPointer& call, ConvergentRange& range);
   bool may_edit(const Call& call, const ConvergentRange& range) const;
   std::optional<std::string> edit(const CallPointer& call, std::string_view own);
-  std::optional<std::string> take_run(const CallPointer& call, std::string_view own, KeyRun run);
-  void spread(const CallPointer& call, ConvergentRange& range, std::string_view row);
+  std::optional<std::string> apply_result(const CallPointer& call, std::string_view own, KeyRun run);
+  void replicate(const CallPointer& call, ConvergentRange& range, std::string_view row);
   void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
-  void owe(const Call& call, NodeId replica);
-  void spread_again(const CallPointer& call);
+  void record_missed_write(const Call& call, NodeId replica);
+  void replicate_again(const CallPointer& call);
   void on_stored(const CallPointer& call, uint64_t round, std::string_view error);
-  void judge_write(const CallPointer& call);
+  void check_write_quorum(const CallPointer& call);
 
   ConvergentHost& host_;
   PeerExchange& exchange_;

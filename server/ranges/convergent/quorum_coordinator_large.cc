@@ -61,7 +61,7 @@ void QuorumCoordinator::begin_soon(const CallPointer& call) {
   });
 }
 
-void QuorumCoordinator::leave_large(Call& call) {
+void QuorumCoordinator::release_large_budget(Call& call) {
   if (!std::exchange(call.admitted, false)) return;
   CAIRN_ASSERT_MSG(large_bytes_ >= call.large, "an admitted call keeps its size");
   large_bytes_ -= call.large;
@@ -107,7 +107,7 @@ void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange&
     const ConvergentRange& now = *ranges_.find(call->range);
     if (call->round != round || !may_edit(*call, now) || now.copy->actor() != job->context.actor) return std::nullopt;
     if (!is_same_fence(job->context.import, host_.import_of(now.keyspace))) return std::nullopt;
-    return take_run(call, own, std::move(job->result));
+    return apply_result(call, own, std::move(job->result));
   };
   const auto stored = [this, call, round](std::string_view error) { on_stored(call, round, error); };
   range.copy->change_large({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});

@@ -14,7 +14,7 @@ constexpr Duration kSlowFor = kSecond;
 void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
   call->begin(Call::Phase::kReading);
   call->asked = call->answered = {exchange_.self()};
-  if ((call->command.spec()->flags & kWrite) != 0 && is_met(range, *call)) return evaluate(call, range);
+  if ((call->command.spec()->flags & kWrite) != 0 && has_quorum(range, *call)) return evaluate(call, range);
   range.copy->look(
       call->key,
       [this, call, &range, round = call->round](std::string_view row) {
@@ -22,18 +22,18 @@ void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
       },
       [this, call, round = call->round](std::string_view error) {
         if (call->round != round) return;
-        error.empty() ? judge_read(call, false) : again_later(call, &QuorumCoordinator::begin);
+        error.empty() ? check_read_quorum(call, false) : retry_later(call, &QuorumCoordinator::begin);
       },
       call->trace());
 }
 
-void QuorumCoordinator::judge_read(const CallPointer& call, bool failed) {
+void QuorumCoordinator::check_read_quorum(const CallPointer& call, bool failed) {
   ConvergentRange* range = ranges_.find(call->range);
   if (range == nullptr || range->replicas.epoch != call->epoch || !range->coordinates())
-    return again_later(call, &QuorumCoordinator::begin);
-  if (!is_met(*range, *call)) {
+    return retry_later(call, &QuorumCoordinator::begin);
+  if (!has_quorum(*range, *call)) {
     ask_readers(call, *range, failed);
-    if (call->outstanding == 0) again_later(call, &QuorumCoordinator::begin);
+    if (call->outstanding == 0) retry_later(call, &QuorumCoordinator::begin);
     return;
   }
   trace_quorum(*call, "read");
@@ -72,7 +72,7 @@ void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& ra
   call->asked_at = now;
   const Duration patience = std::clamp(4 * usual_read_, kSpeculateAfterMin, kSpeculateAfterMax);
   speculations_.push_back({now + patience, call, call->round});
-  if (!std::exchange(speculating_, true)) loop_.run_after(patience, [this] { speculate(); });
+  if (!std::exchange(speculating_, true)) loop_.run_after(patience, [this] { hedge_slow_reads(); });
 }
 
 void QuorumCoordinator::on_read(const CallPointer& call, const Note& answer, const Source& source) {
@@ -80,11 +80,11 @@ void QuorumCoordinator::on_read(const CallPointer& call, const Note& answer, con
   if (!answer.refused()) call->answered.push_back(source.node);
   if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
   if (call->asked_at != 0) usual_read_ += (loop_.now() - call->asked_at) / 64 - usual_read_ / 64;
-  judge_read(call, answer.refused());
+  check_read_quorum(call, answer.refused());
 }
 
 // A read that takes four times as long as usual asks the other replicas too.
-void QuorumCoordinator::speculate() {
+void QuorumCoordinator::hedge_slow_reads() {
   const Instant now = loop_.now();
   for (; !speculations_.empty() && speculations_.front().at <= now; speculations_.pop_front()) {
     const CallPointer call = speculations_.front().call.lock();
@@ -98,7 +98,8 @@ void QuorumCoordinator::speculate() {
     if (call->asked.size() > before) metrics_.speculative_reads.add_owned();
   }
   speculating_ = !speculations_.empty();
-  if (speculating_) loop_.run_after(std::max(speculations_.front().at - now, kMillisecond), [this] { speculate(); });
+  if (speculating_)
+    loop_.run_after(std::max(speculations_.front().at - now, kMillisecond), [this] { hedge_slow_reads(); });
 }
 
 }  // namespace cairn::server

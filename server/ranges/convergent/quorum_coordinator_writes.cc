@@ -47,13 +47,13 @@ std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std:
   const ConvergentRange& range = *ranges_.find(call->range);
   if (!may_edit(*call, range)) return std::nullopt;
   if (!is_large(*call, range, own))
-    return take_run(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
+    return apply_result(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
   if (admit_large(call)) begin_soon(call);
   return std::nullopt;
 }
 
 // Sends the new row to the other replicas at once, so that their disk writes overlap with the local one.
-std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, std::string_view own, KeyRun run) {
+std::optional<std::string> QuorumCoordinator::apply_result(const CallPointer& call, std::string_view own, KeyRun run) {
   ConvergentRange& range = *ranges_.find(call->range);
   call->reply = std::move(run.reply);
   call->evaluated = true;
@@ -68,11 +68,11 @@ std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, 
       trace(*call, {EventKind::kReadRepair, source.node});
     }
   }
-  if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
+  if (call->wrote || repairs) replicate(call, range, run.next ? *run.next : own);
   return std::move(run.next);
 }
 
-void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
+void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& range, std::string_view row) {
   const uint64_t epoch = range.replicas.epoch;
   Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
                call->writer,       call->key, row};
@@ -86,19 +86,19 @@ void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, 
   if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
   consensus::Quorum::Nodes helped = ranges_.reached(range);
   if (quorum.met_by(helped)) return;
-  std::vector<NodeId> stand_ins = ranges_.stand_ins(range);
+  std::vector<NodeId> hint_holders = ranges_.hint_holders(range);
   request.kind = Note::Kind::kHint;
   for (const NodeId node : range.replicas.all) {
-    if (stand_ins.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
+    if (hint_holders.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
     helped |= bit_of(range.replicas, node);
-    send_to(call, stand_ins.back(), node, request);
-    stand_ins.pop_back();
+    send_to(call, hint_holders.back(), node, request);
+    hint_holders.pop_back();
   }
 }
 
 void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
   const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
-    if (answer.refused()) owe(*call, replica);
+    if (answer.refused()) record_missed_write(*call, replica);
     if (call->round != round) return;
     --call->outstanding;
     // A write that has not read first relies on its quorum to report newer timestamps. A replica that is still being
@@ -108,18 +108,18 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
                           is_blind(*call->command.spec(), range->chosen->siblings);
     if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
     call->newer = std::max(call->newer, answer.number);
-    judge_write(call);
+    check_write_quorum(call);
   };
   if (exchange_.ask(receiver, request, answered)) {
     ++call->outstanding;
   } else {
-    owe(*call, replica);
+    record_missed_write(*call, replica);
   }
 }
 
 // Records that a replica has missed this write. The debt dates from when it fell silent, because it may also lack the
 // writes of other coordinators since then.
-void QuorumCoordinator::owe(const Call& call, NodeId replica) {
+void QuorumCoordinator::record_missed_write(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
     copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
   handoff_.note(call.range, replica, call.key);
@@ -132,22 +132,22 @@ void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::
   if (!call->evaluated) {
     const bool passes =
         error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
-    if (passes) return again_later(call, &QuorumCoordinator::begin);
+    if (passes) return retry_later(call, &QuorumCoordinator::begin);
     // A read is still answered if the local disk refuses its repair.
     const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
     return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
   }
   if (error.empty()) call->answered.push_back(exchange_.self());
-  judge_write(call);
+  check_write_quorum(call);
 }
 
 // A write that has not read first is repeated once with a higher timestamp if a replica has a newer one. Write quorums
 // overlap, so it then wins over every write acknowledged before it began, regardless of clock skew.
-void QuorumCoordinator::judge_write(const CallPointer& call) {
+void QuorumCoordinator::check_write_quorum(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
-  if (range == nullptr || !is_met(*range, *call)) {
+  if (range == nullptr || !has_quorum(*range, *call)) {
     if (call->outstanding > 0) return;
-    return call->wrote ? again_later(call, &QuorumCoordinator::spread_again) : finish(call, call->reply);
+    return call->wrote ? retry_later(call, &QuorumCoordinator::replicate_again) : finish(call, call->reply);
   }
   trace_quorum(*call, "write");
   const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
@@ -158,7 +158,7 @@ void QuorumCoordinator::judge_write(const CallPointer& call) {
 }
 
 // Sends the current local row again. It includes the write, unless the replica has restarted since.
-void QuorumCoordinator::spread_again(const CallPointer& call) {
+void QuorumCoordinator::replicate_again(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
   call->begin(Call::Phase::kWriting);
@@ -170,7 +170,7 @@ void QuorumCoordinator::spread_again(const CallPointer& call) {
         // The local row may have received a newer timestamp meanwhile. The others would not report that as newer,
         // because they get it with this row.
         call->newer = std::max(call->newer, newest_time_of(row));
-        spread(call, *range, row);
+        replicate(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {
         on_stored(call, round, call->asked.empty() ? "-" : error);

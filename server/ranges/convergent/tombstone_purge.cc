@@ -24,7 +24,7 @@ std::vector<NodeId> TombstonePurge::nodes_for(const ConvergentRange& range, Note
   if (round != Note::Kind::kFence) return nodes;
   nodes.clear();
   for (const NodeId id : exchange_.nodes()) {
-    if (range.chosen && range.chosen->sloppy && !ranges_.is_written_off(range, id)) nodes.push_back(id);
+    if (range.chosen && range.chosen->sloppy && !ranges_.is_considered_lost(range, id)) nodes.push_back(id);
   }
   return nodes;
 }
@@ -79,7 +79,7 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
   if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
   const auto all = std::make_shared<WaitGroup>([this, sweep, round](bool ok) {
     if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
-    round == Note::Kind::kBury ? buried(sweep) : run_round(sweep, Note::Kind::kPurge);
+    round == Note::Kind::kBury ? on_tombstones_merged(sweep) : run_round(sweep, Note::Kind::kPurge);
   });
   const auto answered = [sweep, all](bool ok, std::string_view differing, const Source& source) {
     if (ok) sweep->marks[source.node] = source.mark;
@@ -106,7 +106,7 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
 
 // After a purge, a replica writes as if the key had never existed. So the rows that remain elsewhere must be plain
 // tombstones first. An old expiry would delete the new write, and old values could lose their expiry and reappear.
-void TombstonePurge::buried(const SweepPointer& sweep) {
+void TombstonePurge::on_tombstones_merged(const SweepPointer& sweep) {
   ConvergentReplica* copy = ranges_.copy_of(sweep->range);
   if (copy == nullptr) return end(sweep, false);
   std::erase_if(sweep->rows, [&](const auto& row) {
@@ -156,12 +156,12 @@ void TombstonePurge::carry_out(const Note& request, const Source& source, Served
   for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
   if (request.kind == Note::Kind::kFence) return done(handoff_.certainly_none_stored(*range), {});
   if (!range->coordinates()) return done(false, {});
-  request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
+  request.kind == Note::Kind::kBury ? merge_tombstones(*range, std::move(*rows), source, std::move(done))
                                     : remove(*range, std::move(*rows), std::move(done));
 }
 
 // Every replica checks by its own clock that the rows have expired, so one fast clock cannot delete a key.
-void TombstonePurge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
+void TombstonePurge::merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
   if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
   merge_all(range, std::move(rows), source,
             [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });

@@ -44,10 +44,10 @@ class TombstonePurge : DataPlanePart {
   std::vector<NodeId> nodes_for(const ConvergentRange& range, Note::Kind round) const;
   void read_page(const SweepPointer& sweep);
   void run_round(const SweepPointer& sweep, Note::Kind round);
-  void buried(const SweepPointer& sweep);
+  void on_tombstones_merged(const SweepPointer& sweep);
   void end(const SweepPointer& sweep, bool ok);
   void carry_out(const Note& request, const Source& source, Served done);
-  void bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
+  void merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
   void remove(ConvergentRange& range, KeyRows rows, Served done);
   bool is_dead(std::string_view row) const;
 

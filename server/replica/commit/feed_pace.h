@@ -21,10 +21,10 @@ class FeedPace {
 
   bool is_healthy(Instant now) const { return !has_failed_ && (!awaited_since_ || now < *awaited_since_ + kPatience); }
   // These two say whether the backlog is too large for more events. They apply only while is_healthy().
-  bool is_ahead_for_writes(uint64_t backlog) const { return backlog >= limit_ && credit_ <= 0; }
+  bool should_throttle_writes(uint64_t backlog) const { return backlog >= limit_ && credit_ <= 0; }
   // Expiry and eviction stop at half of the limit, so they alone never make a client wait. They have a share of each
   // batch for themselves, because busy clients would otherwise leave them nothing.
-  bool is_ahead_for_upkeep(uint64_t backlog) const { return backlog >= limit_ / 2 && upkeep_credit_ <= 0; }
+  bool should_throttle_upkeep(uint64_t backlog) const { return backlog >= limit_ / 2 && upkeep_credit_ <= 0; }
 
   // Counts new events. `backlog` is the size before they were added.
   void added(uint64_t bytes, uint64_t backlog, bool is_upkeep) {

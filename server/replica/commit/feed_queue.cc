@@ -41,8 +41,8 @@ bool FeedQueue::is_healthy() const { return pace_.is_healthy(replica_.loop.now()
 bool FeedQueue::has_weak_durability() const { return is_weak(replica_.log.rule().mode); }
 
 // Whether the command has to wait for a lagging feed. A transaction across ranges waits only before it prepares,
-// because afterwards it must be able to finish. Expiry and eviction check holds_upkeep() themselves.
-bool FeedQueue::may_bring_events(const CommandSpec& spec) {
+// because afterwards it must be able to finish. Expiry and eviction check throttles_expiry_and_eviction() themselves.
+bool FeedQueue::may_produce_events(const CommandSpec& spec) {
   return (spec.flags & (kWrite | kUpkeep)) == kWrite &&
          (spec.step_kind == StepKind::kNone || spec.step_kind == StepKind::kPrepare);
 }
@@ -168,7 +168,7 @@ bool FeedQueue::prepare(bool hands_over) {
   follow();
   if (stored_ == Stored::kUnknown) load();
   if (stored_ < Stored::kOutdated) return false;
-  if (replica_.succession.is_unsettled && !has_failover_gap_) settle_succession();
+  if (replica_.succession.is_unsettled && !has_failover_gap_) add_gap_if_failover();
   const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
   const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
   const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
@@ -186,7 +186,7 @@ bool FeedQueue::prepare(bool hands_over) {
 // a consumer has read, and no event would correct that. A planned transfer loses nothing, but only the request to take
 // over and the stored kHandedOver together prove one: a failing leader sends the same request, and a failed transfer
 // leaves the flag behind. kWasWeak is stored because a node that has just started may not know the durability yet.
-void FeedQueue::settle_succession() {
+void FeedQueue::add_gap_if_failover() {
   const bool was_transfer = replica_.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
   if (!feed_.is_on() || was_transfer || (!is_weak_ && (saved_flags_ & kWasWeak) == 0)) {
     replica_.succession.is_unsettled = false;
@@ -216,8 +216,8 @@ void FeedQueue::load() {
     saved_bytes_ = 0;
     // The first format has no flags, so the request to take over is accepted as proof of a transfer.
     saved_flags_ = kHandedOver;
-    take_state(first);
-    if (last != first) take_state(last);
+    merge_stored_state(first);
+    if (last != first) merge_stored_state(last);
     std::ranges::sort(queues_, {}, &Queue::name);
     CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
     if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
@@ -230,7 +230,7 @@ void FeedQueue::load() {
   }));
 }
 
-void FeedQueue::take_state(std::string_view row) {
+void FeedQueue::merge_stored_state(std::string_view row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   Decoder in(row);
   const uint8_t format = in.u8();
@@ -290,13 +290,13 @@ FeedQueue::Turn FeedQueue::next_turn() const {
 
 // Whether a publishing step still matches the current position. It may have been started by an earlier FeedQueue of
 // this range, and accepting its result could then skip rows that were never deleted.
-bool FeedQueue::is_first(const Turn& turn) const {
+bool FeedQueue::matches_position(const Turn& turn) const {
   return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front().name &&
          turn.after == after_;
 }
 
 bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
-  if (!is_first(turn)) return true;
+  if (!matches_position(turn)) return true;
   undeleted_.clear();
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
   if (!page.rows.empty() || !page.is_last) return true;
@@ -315,7 +315,7 @@ bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
 }
 
 void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string following) {
-  if (!is_first(turn)) return;
+  if (!matches_position(turn)) return;
   if (const auto next = feeds::Page::decode(following)) {
     undeleted_.clear();
     if (!next->rows.empty()) {

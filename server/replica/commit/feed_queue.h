@@ -64,9 +64,11 @@ class FeedQueue {
   bool prepare(bool hands_over = false);
 
   // These say what has to wait until the publisher has caught up. Nothing waits for a broken stream.
-  bool holds_writes() const { return pace_.is_ahead_for_writes(backlog()) && is_healthy(); }
-  bool holds_upkeep() const { return pace_.is_ahead_for_upkeep(backlog()) && is_healthy(); }  // Expiry and eviction.
-  bool holds(const CommandSpec& spec) const { return holds_writes() && may_bring_events(spec); }
+  bool holds_writes() const { return pace_.should_throttle_writes(backlog()) && is_healthy(); }
+  bool throttles_expiry_and_eviction() const {
+    return pace_.should_throttle_upkeep(backlog()) && is_healthy();
+  }  // Expiry and eviction.
+  bool holds(const CommandSpec& spec) const { return holds_writes() && may_produce_events(spec); }
   void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
@@ -101,17 +103,17 @@ class FeedQueue {
     uint64_t bytes = 0;
   };
 
-  static bool may_bring_events(const CommandSpec& spec);
+  static bool may_produce_events(const CommandSpec& spec);
   uint64_t time_ms() const;
   uint64_t backlog() const { return bytes_ + inherited_bytes_ + open_bytes_; }
   bool is_healthy() const;
   bool has_weak_durability() const;
   void add(const Notice& notice);
-  void settle_succession();
+  void add_gap_if_failover();
   void count_inherited();
-  bool is_first(const Turn& turn) const;
+  bool matches_position(const Turn& turn) const;
   void load();
-  void take_state(std::string_view row);
+  void merge_stored_state(std::string_view row);
   std::string encode_state() const;
   void save();
 

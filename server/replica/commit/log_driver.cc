@@ -53,12 +53,12 @@ void LogDriver::snapshot_installed(const consensus::SnapshotInstalled& installed
 
 void LogDriver::set_rule(const AckGate& rule) {
   rule_ = rule;
-  choose_to_tell();
+  update_memory_acks();
 }
 
 // Only as many followers as the durability needs acknowledge from memory: those that follow the leader in the list of
 // voters. If one is down, the durable acknowledgement of another follower counts instead.
-void LogDriver::choose_to_tell() {
+void LogDriver::update_memory_acks() {
   const std::vector<consensus::Member>& voters = core().configuration().voters;
   const auto own = std::ranges::find(voters, replica_.id, &consensus::Member::replica);
   const auto leader = std::ranges::find(voters, core().leader(), &consensus::Member::node);
@@ -105,17 +105,17 @@ bool LogDriver::rewrite_entries() {
 void LogDriver::send_durable(consensus::Envelope envelope) {
   const auto* reply = is_weak(rule_.mode) ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
   if (reply == nullptr || !reply->ok) {
-    send_paused();
+    send_delayed_ack();
     return send(envelope.to, envelope.message);
   }
   // A newer acknowledgement replaces the delayed one, unless it confirms less, as that of a duplicate append does.
   const auto* paused = paused_reply_ ? &std::get<consensus::AppendReply>(paused_reply_->message) : nullptr;
-  if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_paused();
+  if (paused != nullptr && (paused->term != reply->term || paused->match > reply->match)) send_delayed_ack();
   paused_reply_ = std::make_unique<consensus::Envelope>(std::move(envelope));
-  if (replica_.loop.now() >= pause_until_) send_paused();
+  if (replica_.loop.now() >= pause_until_) send_delayed_ack();
 }
 
-void LogDriver::send_paused() {
+void LogDriver::send_delayed_ack() {
   if (!paused_reply_) return;
   const auto envelope = std::move(paused_reply_);
   pause_until_ = replica_.loop.now() + kReplyPause;
@@ -138,7 +138,7 @@ void LogDriver::record_events() {
 
 void LogDriver::carry_out() {
   if (std::exchange(carrying_out_, true)) return;
-  if (paused_reply_ && replica_.loop.now() >= pause_until_) send_paused();
+  if (paused_reply_ && replica_.loop.now() >= pause_until_) send_delayed_ack();
   for (record_events(); !content(*out_); record_events()) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];

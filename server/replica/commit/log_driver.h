@@ -64,14 +64,14 @@ class LogDriver {
   void set_rule(const AckGate& rule);
   // Decides whether this follower tells its leader of entries that it has in memory, before they are durable. Call it
   // when the leader or the configuration has changed.
-  void choose_to_tell();
+  void update_memory_acks();
   Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
  private:
   void write(const consensus::Output& out);
   void send(NodeId to, const consensus::Message& message) const;
   void send_durable(consensus::Envelope envelope);
-  void send_paused();
+  void send_delayed_ack();
   void record_events();
 
   const ReplicaState& replica_;

@@ -27,7 +27,7 @@ uint64_t writer_of(const CommandCall& call) {
 // True for a string command on one key. Any later read of that key sees the pending row, and so waits for its commit.
 bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
 
-[[gnu::noinline]] void follow_entry(const ReplicaState& replica, TraceId trace) {
+[[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().await(trace, replica.range, replica.leaderships, replica.convergent());
 }
 
@@ -83,7 +83,7 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   if (!rewrites_all_it_reads(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]
-    follow_entry(replica_, call.target.trace);
+    trace_next_entry(replica_, call.target.trace);
   reply.give_back(reply_start);
   if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
 }
@@ -93,14 +93,14 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
                                            uint64_t order, uint64_t seen_batch, Notices notices) {
   if (call.target.wants_receipt)
     seen_batch =
-        std::max(seen_batch, note_idle_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
+        std::max(seen_batch, record_noop_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
   // The lease is checked after the value was read. In the other order, a pause between the two could allow a stale
   // read.
   replica_.served_at = replica_.loop.now();
   const bool leased = replica_.may_read_by_lease(replica_.served_at);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
-  if (!notices.empty()) send_counts(call, notices);
+  if (!notices.empty()) send_script_stats(call, notices);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
     const HeldNotices& held = add_notices({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
@@ -139,7 +139,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
 
 // Records a receipt for a write that has changed nothing, so that a retry cannot run it after a later write. If it has
 // published messages, they wait for the entry with that receipt. Returns the batch of that entry then, and otherwise 0.
-uint64_t ProposalBatcher::note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
+uint64_t ProposalBatcher::record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
   const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
   if (std::ranges::none_of(notices, is_message)) {
     // The forwarding node asks for a receipt of a read only if it expects a short reply, and then relies on getting it.
@@ -177,7 +177,7 @@ void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
 void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
   if (!notices.empty()) feed_.capture(notices);
-  if (!notices.empty()) send_counts(call, notices);
+  if (!notices.empty()) send_script_stats(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
   if (!notices.empty()) add_notices({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
@@ -185,7 +185,7 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
 
 // Sends a script's command statistics at once if there are no other notices. They reveal no data, and in the outbox
 // they would make later replies and messages wait for a commit.
-void ProposalBatcher::send_counts(const CommandCall& call, Notices& notices) {
+void ProposalBatcher::send_script_stats(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
     replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
@@ -232,7 +232,7 @@ bool ProposalBatcher::admits_effects(uint64_t evaluated_under) const {
 void ProposalBatcher::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
   CAIRN_ASSERT(!in_log && !has_open());
   if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
-  if (call.target.trace != 0) follow_entry(replica_, call.target.trace);
+  if (call.target.trace != 0) trace_next_entry(replica_, call.target.trace);
   in_log = append(std::move(payload));
   in_log ? gate_.add_long(call, std::move(reply)) : refused_();
   replica_.log.carry_out();

@@ -106,11 +106,11 @@ class ProposalBatcher {
   }
   bool append(std::string payload);  // False: the payload is certainly not in the log.
   void commit_oldest();
-  uint64_t note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices);
+  uint64_t record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices);
   // Queues messages and invalidations. They are never sent before those that were queued earlier.
   const HeldNotices& add_notices(HeldNotices held);
   void release_notices();
-  void send_counts(const CommandCall& call, Notices& notices);
+  void send_script_stats(const CommandCall& call, Notices& notices);
 
   ReplicaState& replica_;
   Evaluator& evaluator_;

@@ -20,7 +20,7 @@ class RangeClock {
   // A leader reports the stamp of an entry that it proposes. The stamp may have been read a while before `now`.
   void led(uint64_t stamp_ms, Instant now) {
     newest_ms_ = std::max(newest_ms_, stamp_ms);
-    if (stamp_ms > goes_on(now)) restart(stamp_ms, now);
+    if (stamp_ms > extrapolated_ms(now)) restart(stamp_ms, now);
   }
   // A follower reports the stamp of an entry that it has applied. Its time continues from that stamp, so that the
   // amounts by which the replicas' clocks are ahead do not add up.
@@ -30,7 +30,9 @@ class RangeClock {
     newest_ms_ = stamp_ms;
     restart(stamp_ms, now);
   }
-  uint64_t time_ms(uint64_t wall_ms, Instant now) const { return std::max({wall_ms, newest_ms_, goes_on(now)}); }
+  uint64_t time_ms(uint64_t wall_ms, Instant now) const {
+    return std::max({wall_ms, newest_ms_, extrapolated_ms(now)});
+  }
   uint64_t newest_ms() const { return newest_ms_; }
 
   // A leader asks this from time to time. True: the range has been far ahead for so long that it shall go back to
@@ -52,7 +54,7 @@ class RangeClock {
     from_ms_ = stamp_ms;
     from_ = now;
   }
-  uint64_t goes_on(Instant now) const {
+  uint64_t extrapolated_ms(Instant now) const {
     return from_ms_ == 0 || now < from_ ? from_ms_ : from_ms_ + (now - from_) / kSlowMillisecond;
   }
 

@@ -21,7 +21,7 @@ constexpr std::string_view kOvertaken =
     "command was not applied\r\n";
 
 // Whether a connection or a callback on this node waits for the reply.
-bool is_own(const ReplyTarget& target) {
+bool has_local_waiter(const ReplyTarget& target) {
   return target.kind == ReplyTarget::Kind::kSession || (target.kind == ReplyTarget::Kind::kCallback && target.id != 0);
 }
 }  // namespace
@@ -40,7 +40,7 @@ void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
 }
 
 void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64_t order) {
-  note_level(call.target);
+  note_consistency(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
   Reply& reply = open_.emplace_back(call, order);
   // Commands of other ranges run before the next slot is needed, which leaves time to prefetch it.
@@ -54,7 +54,7 @@ void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64
   reply.retry = std::make_unique<OwnedCommand>(call);
 }
 
-ReplyGate::Batch* ReplyGate::waited_for(uint64_t batch) {
+ReplyGate::Batch* ReplyGate::find_proposed(uint64_t batch) {
   if (proposed_.empty() || batch > proposed_.back().number) {
     if (open_.empty()) open_.reserve(last_replies_);
     return nullptr;
@@ -67,8 +67,8 @@ ReplyGate::Batch* ReplyGate::waited_for(uint64_t batch) {
 
 void ReplyGate::add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,
                          uint64_t open) {
-  note_level(call.target);
-  Batch* const proposed = waited_for(batch);
+  note_consistency(call.target);
+  Batch* const proposed = find_proposed(batch);
   Reply& reply = (proposed != nullptr ? proposed->replies : open_).emplace_back(call, order);
   put_raw(reply.text, text);
   reply.batch = open;
@@ -79,9 +79,9 @@ void ReplyGate::add_read(const CommandCall& call, std::string_view text, uint64_
 
 void ReplyGate::add(Reply reply, uint64_t batch) {
   CAIRN_ASSERT(batch != 0 || reply.round != 0);
-  note_level(reply.target);
+  note_consistency(reply.target);
   if (batch == 0) return rounds_[reply.round].push_back(std::move(reply));
-  Batch* const proposed = waited_for(batch);
+  Batch* const proposed = find_proposed(batch);
   (proposed != nullptr ? proposed->replies : open_).push_back(std::move(reply));
 }
 
@@ -93,8 +93,8 @@ void ReplyGate::add_committed(Reply reply, LogIndex index) {
 
 void ReplyGate::add_long(const CommandCall& call, Reply reply) {
   CAIRN_ASSERT(!proposed_.empty() && proposed_.back().after_applied.empty());
-  note_level(reply.target);
-  if (is_own(reply.target)) reply.number = proposed_.back().commands.add(call);
+  note_consistency(reply.target);
+  if (has_local_waiter(reply.target)) reply.number = proposed_.back().commands.add(call);
   proposed_.back().after_applied.push_back(std::move(reply));
 }
 
@@ -114,7 +114,7 @@ void ReplyGate::committed(Instant now) {
   spare_.clear();
   if (!batch.after_applied.empty())
     unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
-  pass(std::move(batch), now);
+  release_committed(std::move(batch), now);
   release_rounds(now);
 }
 
@@ -122,18 +122,18 @@ void ReplyGate::applied(uint64_t batch) {
   if (unapplied_.empty() || unapplied_.front().number != batch) return;
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
-  if (CAIRN_PLANTED("long-write-skips-gate")) return leave(done.replies.front());
+  if (CAIRN_PLANTED("long-write-skips-gate")) return send_reply(done.replies.front());
   // Restart the timeout, because a large entry takes long on the remaining replicas too.
   done.since = replica_.loop.now();
-  pass(std::move(done));
+  release_committed(std::move(done));
 }
 
-bool ReplyGate::is_short(const Reply& reply, LogIndex committed) const {
+bool ReplyGate::lacks_replicas(const Reply& reply, LogIndex committed) const {
   return watchful_ && reply.writes && !has_reached(mode_of(reply), committed);
 }
 
 template <class Test>
-void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
+void ReplyGate::extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test leaves) {
   const auto leaving = std::ranges::stable_partition(batch.replies, std::not_fn(leaves));
   for (Reply& reply : leaving) {
     if (!reply.retry && !reply.only_read) batch.answered.emplace_back(connection_of(reply.target), reply.order);
@@ -143,17 +143,17 @@ void ReplyGate::take_out(Batch& batch, std::vector<Reply>& taken, Test leaves) {
 }
 
 // Releases the replies of a committed batch, except those whose durability needs more replicas.
-void ReplyGate::pass(Batch batch, Instant now) {
+void ReplyGate::release_committed(Batch batch, Instant now) {
   if (watchful_) {
     reach_ = rule_.reach(replica_.core(), in_memory_);
     Batch kept{.index = batch.index, .since = batch.since};
-    take_out(batch, kept.replies, [&](const Reply& reply) { return is_short(reply, batch.index); });
+    extract_replies_if(batch, kept.replies, [&](const Reply& reply) { return lacks_replicas(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
   }
-  for (Reply& reply : batch.replies) leave(reply, now);
+  for (Reply& reply : batch.replies) send_reply(reply, now);
 }
 
-void ReplyGate::leave(Reply& reply, Instant now) {
+void ReplyGate::send_reply(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
   CAIRN_ASSERT_MSG(reply.target.replied_at == 0, "a reply leaves twice");
   reply.target.replied_at = now;
@@ -166,7 +166,7 @@ void ReplyGate::release_rounds(Instant now) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
     replica_.metrics.reads_by_index.add_owned(replies.size());
-    for (Reply& reply : replies) leave(reply, now);
+    for (Reply& reply : replies) send_reply(reply, now);
   }
 }
 
@@ -179,7 +179,7 @@ void ReplyGate::open() {
         static_cast<size_t>(std::ranges::count_if(reach_, [&](LogIndex at) { return at >= batch.index; }));
     if (std::exchange(batch.modes_reached, modes) == modes) return;
     const size_t before = leaving.size();
-    take_out(batch, leaving, [&](const Reply& reply) { return has_reached(mode_of(reply), batch.index); });
+    extract_replies_if(batch, leaving, [&](const Reply& reply) { return has_reached(mode_of(reply), batch.index); });
     const bool passed = has_reached(rule_.mode, batch.index);
     if (passed) passed_batch_ = std::max(passed_batch_, batch.number);
     if ((passed && !CAIRN_PLANTED("follower-misses-weak-read")) || leaving.size() > before)
@@ -191,7 +191,7 @@ void ReplyGate::open() {
   if (replica_.has_lease(replica_.loop.now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
-  for (Reply& reply : leaving) leave(reply);
+  for (Reply& reply : leaving) send_reply(reply);
 }
 
 void ReplyGate::expire() {
@@ -201,7 +201,8 @@ void ReplyGate::expire() {
     for (Batch& batch : *batches) {
       const Duration waited = now - batch.since;
       if (waited < rule_.limit(Durability::kAll)) continue;
-      take_out(batch, late, [&](const Reply& reply) { return reply.writes && waited >= rule_.limit(mode_of(reply)); });
+      extract_replies_if(batch, late,
+                         [&](const Reply& reply) { return reply.writes && waited >= rule_.limit(mode_of(reply)); });
     }
   }
   for (const Reply& reply : late) {
@@ -211,7 +212,7 @@ void ReplyGate::expire() {
   }
 }
 
-bool ReplyGate::awaits_copies() const {
+bool ReplyGate::awaits_more_replicas() const {
   const auto needs_more = [&](const Reply& reply) {
     return mode_of(reply) == Durability::kAll || (reply.writes && mode_of(reply) == Durability::kSemiSync);
   };
@@ -222,7 +223,7 @@ bool ReplyGate::awaits_copies() const {
                        std::ranges::any_of(short_, has_one));
 }
 
-void ReplyGate::own_commands(std::vector<Reply>& replies, RetryableCommands& commands) {
+void ReplyGate::copy_commands_into_replies(std::vector<Reply>& replies, RetryableCommands& commands) {
   for (Reply& reply : replies) {
     if (std::exchange(reply.only_read, false))
       reply.retry = std::make_unique<OwnedCommand>(commands.take(std::exchange(reply.number, 0), reply.target));
@@ -232,20 +233,20 @@ void ReplyGate::own_commands(std::vector<Reply>& replies, RetryableCommands& com
 // Classifies the waiting commands when the leadership ends. Proposed writes may still commit under the next leader, so
 // their outcome is unknown. Other commands are rerouted, unless they would then see or undo such a write that came
 // later on their connection.
-void ReplyGate::sort_out_uncommitted(Leftovers& left) {
+void ReplyGate::classify_uncommitted(Leftovers& left) {
   std::map<Connection, uint64_t> last_write;
   const auto note_write = [&](Connection connection, uint64_t order) {
     if (connection.second != 0) last_write[connection] = std::max(last_write[connection], order);
   };
   std::vector<Reply*> reads;
-  own_commands(open_, commands_);
+  copy_commands_into_replies(open_, commands_);
   for (Batch& batch : proposed_) {
-    own_commands(batch.replies, batch.commands);
+    copy_commands_into_replies(batch.replies, batch.commands);
     const auto sort_out = [&](Reply& reply) {
       reply.batch = std::max(reply.batch, batch.number);
       if (reply.retry) return reads.push_back(&reply);
       note_write(connection_of(reply.target), reply.order);
-      sort_out_write(reply, batch, left);
+      classify_write(reply, batch, left);
     };
     for (const auto& [connection, order] : batch.answered) note_write(connection, order);
     std::ranges::for_each(batch.replies, sort_out);
@@ -257,7 +258,7 @@ void ReplyGate::sort_out_uncommitted(Leftovers& left) {
   for (Reply* read : reads) {
     const auto write = last_write.find(connection_of(read->target));
     if (write != last_write.end() && write->second > read->order) {
-      sort_out_overtaken(*read, left);
+      classify_overtaken_read(*read, left);
     } else {
       left.again.push_back({read->order, std::move(*read->retry)});
     }
@@ -274,8 +275,8 @@ void ReplyGate::sort_out_uncommitted(Leftovers& left) {
 }
 
 // Handles a write with an unknown outcome. A forwarding node gets INDETERMINATE, which makes it ask the next leader.
-void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
-  if (batch.term.value != 0 && write.number != 0 && is_own(write.target)) {
+void ReplyGate::classify_write(Reply& write, Batch& batch, Leftovers& left) {
+  if (batch.term.value != 0 && write.number != 0 && has_local_waiter(write.target)) {
     OwnedCommand command = batch.commands.take(write.number, write.target);
     if (may_be_doubted(*command.spec()))
       return left.again.push_back(
@@ -286,7 +287,7 @@ void ReplyGate::sort_out_write(Reply& write, Batch& batch, Leftovers& left) {
 
 // Handles a read that a later write of its connection has overtaken. Its reply is valid if the first entry after its
 // evaluation commits. Otherwise no later entry commits either, and the read can run again.
-void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
+void ReplyGate::classify_overtaken_read(Reply& read, Leftovers& left) {
   CAIRN_ASSERT(read.retry && !proposed_.empty());
   if (read.target.wants_receipt) return left.unknown.push_back(read.target);
   const CommandSpec& spec = *read.retry->spec();
@@ -294,8 +295,8 @@ void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
   // Two cases are safe to run again: a forwarded read, because its node holds back writes to the same keys until it is
   // answered, and a PUBLISH, whose message has not been sent yet.
   const bool only_sends = (spec.flags & (kSendsMessages | kRunsScripts)) == kSendsMessages;
-  if (!is_own(read.target) && (spec.flags & kWrite) != 0) return left.overtaken.push_back(read.target);
-  if (!is_own(read.target) || only_sends || read.batch > proposed_.back().number)
+  if (!has_local_waiter(read.target) && (spec.flags & kWrite) != 0) return left.overtaken.push_back(read.target);
+  if (!has_local_waiter(read.target) || only_sends || read.batch > proposed_.back().number)
     return left.again.push_back({read.order, std::move(*read.retry)});
   if (read.batch < proposed_.front().number) return left.done.push_back(std::move(read));
   const Batch& next = proposed_[read.batch - proposed_.front().number];
@@ -305,7 +306,7 @@ void ReplyGate::sort_out_overtaken(Reply& read, Leftovers& left) {
 
 ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   Leftovers left;
-  sort_out_uncommitted(left);
+  classify_uncommitted(left);
   open_.clear();
   commands_.clear();
   proposed_.clear();
@@ -314,7 +315,7 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   answered_index_ = {};
   // Committed batches can be answered now, because any leader applies them before it runs a command.
   for (Batch& batch : std::exchange(unapplied_, {})) {
-    take_out(batch, left.done, [&](const Reply& reply) { return !is_short(reply, batch.index); });
+    extract_replies_if(batch, left.done, [&](const Reply& reply) { return !lacks_replicas(reply, batch.index); });
     if (!batch.replies.empty()) short_.push_back({0, batch.index, replica_.loop.now(), std::move(batch.replies)});
   }
   if (same_term) return left;
@@ -334,7 +335,7 @@ void ReplyGate::answer(Leftovers& left) {
     unfinished.doubt ? replica_.replies.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
                      : replica_.replies.redispatch(call, replica_.range);
   }
-  for (Reply& reply : left.done) leave(reply);
+  for (Reply& reply : left.done) send_reply(reply);
   for (const ReplyTarget& target : left.unknown) {
     if (!target.wants_receipt) replica_.metrics.indeterminate.add_owned();
     replica_.replies.deliver(target, kIndeterminate);

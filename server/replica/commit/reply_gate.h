@@ -140,7 +140,7 @@ class ReplyGate {
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
   // True once a durability or consistency other than the default was used. Only then do open() and expire() have work.
-  bool watchful() const { return watchful_; }
+  bool has_custom_durability() const { return watchful_; }
   void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
   // Keeps the reply of a command whose effects are in the open batch.
@@ -173,7 +173,7 @@ class ReplyGate {
   void open();    // Delivers the replies that have reached their durability.
   void expire();  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
-  bool awaits_copies() const;  // True: some write needs more replicas than its commit does.
+  bool awaits_more_replicas() const;  // True: some write needs more replicas than its commit does.
   // The newest entry that a reply or a read may have shown. With a weak durability it may not be committed yet.
   LogIndex answered_index() const { return answered_index_; }
   size_t rounds() const { return rounds_.size(); }
@@ -201,19 +201,21 @@ class ReplyGate {
   };
 
   static Connection connection_of(const ReplyTarget& target) { return {target.node, target.session()}; }
-  void note_level(const ReplyTarget& target) { watchful_ = watchful_ || target.consistency != Consistency::kDefault; }
+  void note_consistency(const ReplyTarget& target) {
+    watchful_ = watchful_ || target.consistency != Consistency::kDefault;
+  }
   Durability mode_of(const Reply& reply) const { return rule_.mode_for(reply.target.consistency, reply.writes); }
   bool has_reached(Durability mode, LogIndex index) const { return reach_.at(static_cast<size_t>(mode)) >= index; }
-  bool is_short(const Reply& reply, LogIndex committed) const;
-  Batch* waited_for(uint64_t batch);  // Returns the proposed batch with this number. Null: the batch is still open.
+  bool lacks_replicas(const Reply& reply, LogIndex committed) const;
+  Batch* find_proposed(uint64_t batch);  // Returns the proposed batch with this number. Null: the batch is still open.
   template <class Test>
-  static void take_out(Batch& batch, std::vector<Reply>& taken, Test leaves);
-  void pass(Batch batch, Instant now = 0);
-  void leave(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
-  static void own_commands(std::vector<Reply>& replies, RetryableCommands& commands);
-  void sort_out_uncommitted(Leftovers& left);
-  static void sort_out_write(Reply& write, Batch& batch, Leftovers& left);
-  void sort_out_overtaken(Reply& read, Leftovers& left);
+  static void extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test leaves);
+  void release_committed(Batch batch, Instant now = 0);
+  void send_reply(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
+  static void copy_commands_into_replies(std::vector<Reply>& replies, RetryableCommands& commands);
+  void classify_uncommitted(Leftovers& left);
+  static void classify_write(Reply& write, Batch& batch, Leftovers& left);
+  void classify_overtaken_read(Reply& read, Leftovers& left);
 
   const ReplicaState& replica_;
   AckGate rule_;

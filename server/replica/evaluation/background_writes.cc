@@ -84,7 +84,7 @@ void BackgroundWrites::retire(Write& write) {
   overwritten_.push_back(std::move(write.bytes));
 }
 
-void BackgroundWrites::make_void(Write& write) {
+void BackgroundWrites::mark_superseded(Write& write) {
   if (std::exchange(write.is_void, true)) return;
   uncount(write);
   void_bytes_ += write.key.size() + write.value.size() + kWriteOverhead;
@@ -106,7 +106,7 @@ void BackgroundWrites::sort() {
       continue;
     }
     Write& before = write_of(*at);
-    if (before.place < chunks_end_ && !is_chunk(op.key)) make_void(before);
+    if (before.place < chunks_end_ && !is_chunk(op.key)) mark_superseded(before);
     retire(before);
     if (before.is_void) {
       at->newest = &append(op);
@@ -121,7 +121,7 @@ void BackgroundWrites::sort() {
 void BackgroundWrites::remove_prefix(std::string_view prefix) {
   sort();
   for (auto at = sorted_.lower_bound(prefix); at != sorted_.end() && at->newest->key.starts_with(prefix); ++at)
-    make_void(write_of(*at));
+    mark_superseded(write_of(*at));
   for (auto at = copies_.lower_bound(prefix); at != copies_.end() && at->first.starts_with(prefix); ++at)
     at->second.is_void = true;
   // A prefix needs to be deleted only once, because the rows written under it since then are left out of the effects.

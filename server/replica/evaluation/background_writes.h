@@ -78,7 +78,7 @@ class BackgroundWrites {
   void fill(Write& write, const storage::Op& op);
   void uncount(const Write& write);
   void retire(Write& write);
-  void make_void(Write& write);
+  void mark_superseded(Write& write);
   static Write& write_of(const Overlay::SortedRow& row);
 
   const uint64_t first_fresh_;

@@ -147,20 +147,20 @@ bool DetachedCommand::stopped() const { return cancelled_ || memory_.lacks() || 
 
 // Reserves memory for three copies of the effects: rows are copied when their buffer grows, when they become a batch,
 // and when that is split into pieces.
-bool DetachedCommand::count_effects(uint64_t more_bytes) {
+bool DetachedCommand::reserve_effect_memory(uint64_t more_bytes) {
   constexpr uint64_t kCopies = 3;
   if (work_memory == nullptr || memory_.set_effects(kCopies * (own_->held_bytes() + more_bytes))) return true;
   return work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // This fails, so the command gives up.
 }
 
 void DetachedCommand::put(std::string_view row_key, std::string_view value) {
-  own_->put(noted(row_key), value);
-  (void)count_effects();
+  own_->put(note_for_indexes(row_key), value);
+  (void)reserve_effect_memory();
 }
 
 void DetachedCommand::remove(std::string_view row_key) {
-  own_->remove(noted(row_key));
-  (void)count_effects();
+  own_->remove(note_for_indexes(row_key));
+  (void)reserve_effect_memory();
 }
 
 bool DetachedCommand::outgrows_entry(std::string_view prefix) {
@@ -210,7 +210,7 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
-  if (!count_effects(head.size() + tail.size())) return {kChunksToCome, options_.chunk_bytes};
+  if (!reserve_effect_memory(head.size() + tail.size())) return {kChunksToCome, options_.chunk_bytes};
   LongString text{std::string(key_prefix), owner, std::string(head).append(tail), ++last_version_};
   own_->put_chunks(text, options_.chunk_bytes);
   return {text.version, options_.chunk_bytes};

@@ -115,8 +115,8 @@ class DetachedCommand final : private RowView, private BulkWriter {
  private:
   void evaluate();
   bool stopped() const;
-  bool count_effects(uint64_t more_bytes = 0);
-  std::string_view noted(std::string_view row_key, bool is_prefix = false) {
+  bool reserve_effect_memory(uint64_t more_bytes = 0);
+  std::string_view note_for_indexes(std::string_view row_key, bool is_prefix = false) {
     if (facts_.range.has_indexes()) index_updater_.note(row_key, is_prefix);
     return row_key;
   }
@@ -128,7 +128,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   bool has_marks(std::string_view) const override { return last_version_ >= kMarkedVersions; }
   void put(std::string_view row_key, std::string_view value) override;
   void remove(std::string_view row_key) override;
-  void remove_prefix(std::string_view prefix) override { own_->remove_prefix(noted(prefix, true)); }
+  void remove_prefix(std::string_view prefix) override { own_->remove_prefix(note_for_indexes(prefix, true)); }
   void clear_all() override { leader_wanted_ = true; }
   void copy_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, true); }
   void move_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, false); }

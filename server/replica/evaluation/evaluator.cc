@@ -91,7 +91,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   reply.count_in(work_memory);
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, result.lookups);
   if (bounds_.has_indexes() && status == EvalStatus::kDone && may_write && pending_.batch.count() != mark.count)
-    status = keep_indexes(*call.spec, reply, reply_start, mark.bytes);
+    status = update_indexes(*call.spec, reply, reply_start, mark.bytes);
   committed_.end();
   reply.count_in(nullptr);
   // Effects count twice, because both the batch and the overlay hold them.
@@ -173,8 +173,8 @@ std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
   return indexes_;
 }
 
-EvalStatus Evaluator::keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
-                                   size_t effects_start) {
+EvalStatus Evaluator::update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
+                                     size_t effects_start) {
   storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(effects_start));
   for (storage::Op op{}; written.next(op);) index_updater_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
   return index_updater_.finish_in_range(spec, reply, reply_start);

@@ -200,7 +200,7 @@ class Evaluator final : private RowView, private LeaderDuties {
 
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state, bool may_write);
   void begin(EvaluationState* state);
-  EvalStatus keep_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
+  EvalStatus update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void note_changes(std::string_view operations);
 
   const sharding::RangeDescriptor& bounds_;

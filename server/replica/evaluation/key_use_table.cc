@@ -37,7 +37,7 @@ void KeyUseTable::resize(size_t buckets) {
   for (size_t at = 0; at < old.size(); ++at) {
     for (const Entry& entry : old[at].entries) {
       if (entry.tag() == 0) continue;
-      Entry& place = place_of(uint64_t{entry.tag() % kTagTaken} << kUntaggedBits | at % kUseBucketsMin);
+      Entry& place = find_or_replace_entry(uint64_t{entry.tag() % kTagTaken} << kUntaggedBits | at % kUseBucketsMin);
       if (place.tag() == 0 || now_ - place.used > now_ - entry.used) place = entry;
     }
   }
@@ -48,7 +48,7 @@ void KeyUseTable::set_time(Instant now) { now_ = static_cast<Stamp>(now / (kStam
 uint64_t KeyUseTable::now_ms() const { return now_ * kStampMs; }
 
 // Entries are never freed one by one, so no entry follows a free one.
-KeyUseTable::Entry& KeyUseTable::place_of(uint64_t hash) {
+KeyUseTable::Entry& KeyUseTable::find_or_replace_entry(uint64_t hash) {
   const uint32_t tag = use_tag_of(hash);
   auto& entries = buckets_[hash & (buckets_.size() - 1)].entries;
   for (Entry& entry : entries) {
@@ -57,18 +57,18 @@ KeyUseTable::Entry& KeyUseTable::place_of(uint64_t hash) {
   return *std::ranges::max_element(entries, {}, [this](const Entry& entry) { return now_ - entry.used; });
 }
 
-KeyUse KeyUseTable::use_in(const Entry& entry) const {
+KeyUse KeyUseTable::decode_use(const Entry& entry) const {
   const uint64_t idle_ms = uint64_t{now_ - entry.used} * kStampMs;
   const auto frequency = static_cast<uint8_t>(entry.tag_and_frequency);
   return {idle_ms, static_cast<uint8_t>(frequency - std::min<uint64_t>(frequency, idle_ms / kLfuDecayMs))};
 }
 
 void KeyUseTable::touch(uint64_t hash) {
-  Entry& entry = place_of(hash);
+  Entry& entry = find_or_replace_entry(hash);
   uint32_t frequency = kFirstFrequency;
   if (entry.tag() == use_tag_of(hash)) {
     // The counter rises with a chance of one in `odds`. A key that was long idle is no worse than a new one.
-    frequency = std::max<uint32_t>(use_in(entry).frequency, kFirstFrequency - 1);
+    frequency = std::max<uint32_t>(decode_use(entry).frequency, kFirstFrequency - 1);
     const uint64_t odds = (frequency - std::min<uint32_t>(frequency, kFirstFrequency)) * kLfuLogFactor + 1;
     if (frequency < UINT8_MAX && (random_.next() >> 32U) * odds >> 32U == 0) ++frequency;
   }
@@ -77,13 +77,13 @@ void KeyUseTable::touch(uint64_t hash) {
 
 void KeyUseTable::put(uint64_t hash, KeyUse use) {
   const auto idle = static_cast<Stamp>(std::min<uint64_t>(use.idle_ms / kStampMs, UINT32_MAX / 2));
-  place_of(hash) = {use_tag_of(hash) << 8U | use.frequency, now_ - idle};
+  find_or_replace_entry(hash) = {use_tag_of(hash) << 8U | use.frequency, now_ - idle};
 }
 
 std::optional<KeyUse> KeyUseTable::find(uint64_t hash) const {
   const auto& entries = buckets_[hash & (buckets_.size() - 1)].entries;
   const auto* const found = std::ranges::find(entries, use_tag_of(hash), &Entry::tag);
-  return found != entries.end() ? std::optional(use_in(*found)) : std::nullopt;
+  return found != entries.end() ? std::optional(decode_use(*found)) : std::nullopt;
 }
 
 }  // namespace cairn::server

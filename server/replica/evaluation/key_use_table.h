@@ -41,7 +41,7 @@ class KeyUseTable {
   std::optional<KeyUse> find(uint64_t hash) const;
   void prefetch(uint64_t hash) const { __builtin_prefetch(&buckets_[hash & (buckets_.size() - 1)]); }
   // Returns the use of a key that was written at `stamp`, and has not been used since.
-  KeyUse unused_since(Stamp stamp) const { return use_in({kFirstFrequency, stamp}); }
+  KeyUse unused_since(Stamp stamp) const { return decode_use({kFirstFrequency, stamp}); }
 
  private:
   struct Entry {
@@ -54,8 +54,8 @@ class KeyUseTable {
   };
 
   // Returns the entry of the key, or else the one that it replaces.
-  Entry& place_of(uint64_t hash);
-  KeyUse use_in(const Entry& entry) const;
+  Entry& find_or_replace_entry(uint64_t hash);
+  KeyUse decode_use(const Entry& entry) const;
   void resize(size_t buckets);
 
   std::vector<Bucket> buckets_;  // Their number is 0 or a power of two.

@@ -41,7 +41,7 @@ bool BlockedClientQueues::admit(const BlockingTicket& ticket) {
   return true;
 }
 
-bool BlockedClientQueues::has_rival(KeyPlace place, const Wait& wait) const {
+bool BlockedClientQueues::has_woken_competitor(KeyPlace place, const Wait& wait) const {
   return !empty() && wait.takes() && std::ranges::any_of(wait.keys, [&](std::string_view key) {
     const auto lines = lines_.find(meta_key_of(place.keyspace, key));
     if (lines == lines_.end()) return false;

@@ -45,7 +45,7 @@ class BlockedClientQueues {
   // Notes the number of the attempt. False: a later attempt of the same client has come already.
   bool admit(const BlockingTicket& ticket);
   // True: an earlier client is woken, and is about to take what this one asks for.
-  bool has_rival(KeyPlace place, const Wait& wait) const;
+  bool has_woken_competitor(KeyPlace place, const Wait& wait) const;
   // True: this leader has found the waiter's keys empty. Otherwise they may have had elements since the command came.
   bool has_found_nothing(const Waiter& waiter) const;
   // What this leader knows of the keys of a new waiter.

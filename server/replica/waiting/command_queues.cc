@@ -110,7 +110,7 @@ void CommandQueues::rotate_held(size_t count) {
     std::ranges::rotate(for_admission_, for_admission_.begin() + static_cast<ptrdiff_t>(count));
 }
 
-std::vector<ReplyTarget> CommandQueues::moving_for_peers(Instant arrived_by, bool is_paced) {
+std::vector<ReplyTarget> CommandQueues::keepalive_targets(Instant arrived_by, bool is_paced) {
   bool moves = std::exchange(moved_, false) || is_paced;
   std::set<std::pair<NodeId, uint64_t>> connections;
   std::vector<ReplyTarget> targets;

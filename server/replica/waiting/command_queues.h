@@ -128,7 +128,7 @@ class CommandQueues {
   // Returns one command of each connection of another node that has waited since `arrived_by`. Returns none if the
   // queues have stood still since the last call: no command has left, works in the background or awaits a lock.
   // `is_paced` says that they wait for something else that makes progress.
-  std::vector<ReplyTarget> moving_for_peers(Instant arrived_by, bool is_paced = false);
+  std::vector<ReplyTarget> keepalive_targets(Instant arrived_by, bool is_paced = false);
 
   // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
   // only closed its side, these are its commands that wait for admission, for the log while others wait for admission,
@@ -147,7 +147,7 @@ class CommandQueues {
   uint64_t bytes_ = 0;
   uint64_t& node_bytes_;
   uint64_t next_id_ = 1;
-  bool moved_ = false;  // A command has left since moving_for_peers() was last called.
+  bool moved_ = false;  // A command has left since keepalive_targets() was last called.
   Commands commands_;
   KeyQueues keys_;
   LazyQueue<uint64_t> ready_, for_admission_, for_log_, for_lock_;

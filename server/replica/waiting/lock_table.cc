@@ -11,7 +11,7 @@ LockTable::Holder* LockTable::find(std::string_view id) {
   return found == holders_.end() ? nullptr : &found->second;
 }
 
-const LockTable::Holder* LockTable::in_the_way(std::string_view key, bool reads, const Holder* asking) const {
+const LockTable::Holder* LockTable::conflicting_holder(std::string_view key, bool reads, const Holder* asking) const {
   if (whole_ != nullptr) return whole_ == asking ? nullptr : whole_;
   if (reads && shared_ == holders_.size()) return nullptr;
   const auto found = by_key_.find(key);

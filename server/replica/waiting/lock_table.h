@@ -7,7 +7,7 @@
 //
 // Example, in the leader of range 7:
 // 1. Transactions T1 and T2 only read `stock`, and both get a shared lock. GET stock runs at once, because
-//    in_the_way("stock", true) is null. SET stock 5 waits.
+//    conflicting_holder("stock", true) is null. SET stock 5 waits.
 // 2. T1 releases its lock. The node of T2 stands still, so T2 loses its lock when its lease of 2 s ends. The SET runs.
 // 3. T3 locks `stock` exclusively and prepares, which leaves an intent. Now GET stock waits too.
 // 4. The node of T3 dies, and the lease ends. The lock stays, because T3 may have committed in another range. It goes
@@ -57,7 +57,7 @@ class LockTable {
 
   // Returns a holder other than `asking` whose lock blocks the use of the key, or null. With `reads`, shared locks do
   // not block.
-  const Holder* in_the_way(std::string_view key, bool reads, const Holder* asking = nullptr) const;
+  const Holder* conflicting_holder(std::string_view key, bool reads, const Holder* asking = nullptr) const;
   bool has(const Holder& holder, std::string_view key) const;
 
   Holder& add(Holder holder);                       // Requires: the holder's id is new, and it has no keys yet.

@@ -141,7 +141,7 @@ class MomentWorkload final : public ProtocolWorkload {
 
   void await_mark(const std::string& origin, SimMachine& late, Instant until) {
     const auto is_cut = [](const auto& replica) {
-      return replica.second->participant() != nullptr && replica.second->participant()->is_cut();
+      return replica.second->participant() != nullptr && replica.second->participant()->is_locked_for_snapshot();
     };
     for (const auto& machine : stage_.machines) {
       if (machine.get() == &late || machine->address() == origin || !machine->running() || stopped_) continue;

@@ -37,11 +37,12 @@ std::string too_large_error() {
 }
 
 // Whether the arguments alone exceed the size limit of a key. A repeated element counts twice.
-bool brings_too_much(const CommandSpec& spec, Argv argv) {
+bool exceeds_key_size_limit(const CommandSpec& spec, Argv argv) {
   switch (spec.effect) {
-    case Effect::kAddMembers: return brought_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
+    case Effect::kAddMembers:
+      return argument_payload_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
     case Effect::kReplace:
-    case Effect::kSetFields: return brought_bytes(argv) > kVersionedBytesMax;
+    case Effect::kSetFields: return argument_payload_bytes(argv) > kVersionedBytesMax;
     default: return false;
   }
 }
@@ -132,7 +133,7 @@ class KeyCommand {
           "context value replaces them");
       return nullptr;
     }
-    if (spec_.effect != Effect::kReplace) lay_out();
+    if (spec_.effect != Effect::kReplace) build_scratch_rows();
     const size_t start = reply_.size();
     evaluate(spec_, argv_, reply_);
     const bool failed = reply_.buffer()[start] == '-';
@@ -162,7 +163,7 @@ class KeyCommand {
 
   // Builds the rows that an ordinary keyspace would have for the key, so that the normal command code can run. A single
   // element represents all those that the command does not name.
-  void lay_out() {
+  void build_scratch_rows() {
     if (!type_) return;
     std::map<std::string_view, Shown> elements;
     bool stands_for_others = false;
@@ -359,7 +360,7 @@ std::string_view key_of(const CommandSpec& spec, Argv argv) {
   return spec.first_key == 1 ? argv[1] : first_key(spec, argv);
 }
 
-size_t brought_bytes(Argv argv) {
+size_t argument_payload_bytes(Argv argv) {
   size_t bytes = 0;
   for (size_t i = 2; i < argv.size(); ++i) bytes += argv[i].size() + kPartBytesMin / 2;
   return bytes;
@@ -373,7 +374,8 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   const bool reads =
       (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
   const bool expressed = of_client && (reads || spec.effect != Effect::kNone);
-  if (expressed && !has_condition(spec, argv)) return brings_too_much(spec, argv) ? too_large_error() : std::string();
+  if (expressed && !has_condition(spec, argv))
+    return exceeds_key_size_limit(spec, argv) ? too_large_error() : std::string();
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
   if (is_exec(spec) || &spec == &kWatchCommand) what = "a transaction";

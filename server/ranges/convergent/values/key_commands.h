@@ -13,7 +13,7 @@ namespace cairn::server {
 // The error for a command that no merge can express, or that brings more than a key holds. Empty: it may run.
 std::string merge_refusal(const CommandSpec& spec, Argv argv);
 // Estimates the bytes that a command adds to its key: the arguments after the key, with an overhead for each.
-size_t brought_bytes(Argv argv);
+size_t argument_payload_bytes(Argv argv);
 // The key of a command that merge_refusal() accepts, or its first key if it has several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
 // A write is blind if neither its reply nor the state that it leaves depends on what the key held.

@@ -20,7 +20,7 @@ KeyRun run_on_rows(const CommandCall& command, std::string_view own, const Other
 }
 
 size_t large_bytes(const CommandCall& command, std::string_view own, const OtherRows& others, bool siblings) {
-  size_t bytes = own.size() + brought_bytes(command.argv);
+  size_t bytes = own.size() + argument_payload_bytes(command.argv);
   for (const auto& [source, row] : others) bytes += row.size();
   if (bytes <= kTakenApartOnLoopMax) return 0;
   // GET and SET of a plain string only copy bytes, so they never count as large.

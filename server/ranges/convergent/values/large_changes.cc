@@ -38,7 +38,7 @@ void LargeChanges::apply(const Change& change, const std::shared_ptr<const std::
   const auto edit = [this, change, base, stale](std::string_view row) -> std::optional<std::string> {
     *stale = row != *base;
     if (*stale) return std::nullopt;
-    leave(change);
+    dequeue(change);
     return change->edit(row);
   };
   edit_row_(*change, edit, [this, change, stale](std::string_view error) {
@@ -47,7 +47,7 @@ void LargeChanges::apply(const Change& change, const std::shared_ptr<const std::
 }
 
 // The next change of the row starts in a separate task, so that it never runs inside the current step.
-void LargeChanges::leave(const Change& change) {
+void LargeChanges::dequeue(const Change& change) {
   const auto line = by_row_.find(change->row_key);
   if (line == by_row_.end() || line->second.front() != change) return;
   CAIRN_ASSERT_MSG(bytes_ >= change->bytes, "a change leaves its line once");
@@ -60,7 +60,7 @@ void LargeChanges::leave(const Change& change) {
 }
 
 void LargeChanges::finish(const Change& change, std::string_view error) {
-  leave(change);
+  dequeue(change);
   if (change->done) std::exchange(change->done, nullptr)(error);
 }
 

@@ -54,7 +54,7 @@ class LargeChanges {
   using Change = std::shared_ptr<LargeChange>;
   void begin(const Change& change);
   void apply(const Change& change, const std::shared_ptr<const std::string>& base);
-  void leave(const Change& change);
+  void dequeue(const Change& change);
   void finish(const Change& change, std::string_view error);
 
   const Loop& loop_;

@@ -156,13 +156,13 @@ TEST_CASE("feed: a publisher that is silent holds writes only for a while", "[fe
   pace.set_limit(1000);
   pace.begin_waiting(kSecond);
   pace.added(5000, 0, false);
-  CHECK((pace.is_ahead_for_writes(5000) && pace.is_healthy(2 * kSecond)));
+  CHECK((pace.should_throttle_writes(5000) && pace.is_healthy(2 * kSecond)));
   CHECK_FALSE(pace.is_healthy(kSecond + FeedPace::kPatience));
   pace.added(50'000, 5000, false);
   pace.published(400, 10 * kSecond);
-  CHECK((!pace.is_ahead_for_writes(54'600) && pace.is_healthy(11 * kSecond)));
+  CHECK((!pace.should_throttle_writes(54'600) && pace.is_healthy(11 * kSecond)));
   pace.added(300, 54'600, false);
-  CHECK((pace.is_ahead_for_writes(54'900) && !pace.is_ahead_for_upkeep(54'900)));
+  CHECK((pace.should_throttle_writes(54'900) && !pace.should_throttle_upkeep(54'900)));
 }
 
 TEST_CASE_METHOD(RangeWithFeed, "feed: flushes and swaps write a gap", "[feed]") {
