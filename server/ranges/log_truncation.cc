@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kPauseAfterFutileRewrite = kSecond;  // Each try goes through all unapplied entries.
-// Other copies may have found damage at the same moment, and nodes report their health once a second.
+// Other replicas may have found corruption at the same moment, and nodes report their health only once a second.
 constexpr Duration kAwaitHealthReports = 2 * kSecond;
 }  // namespace
 
@@ -22,7 +22,7 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
     storage::Tablet& tablet = replica->tablet();
     if (tablet.writable() && tablet.flushed().index < tablet.applied().index && ++asked > kFlushesAtOnce) break;
     tablet.flush();
-    replica->compact_log(true);
+    replica->log_compactor().discard_all_flushed();
   }
   std::erase_if(flushing_, [&](const auto& flush) {
     Replica* replica = ranges_.find(flush.first);
@@ -36,17 +36,18 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   }
 }
 
-void LogTruncation::shorten_followed(const std::vector<RangeId>& pinning) {
+void LogTruncation::truncate_follower_logs(const std::vector<RangeId>& pinning) {
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
-    if (replica != nullptr && replica->core().role() != consensus::Role::kLeader) replica->compact_log(true);
+    if (replica != nullptr && replica->core().role() != consensus::Role::kLeader)
+      replica->log_compactor().discard_all_flushed();
   }
 }
 
-// The next start finds rows that end before the log begins, and so it still knows that the copy is damaged. The
-// wait begins with the damage. If it began when the log is too large, the writes of those seconds could fill the disk.
-void LogTruncation::shorten_damaged(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
-                                    const NodeState& node, Instant now) {
+// After a restart, the gap between the tablet and the shortened log still shows that the replica is corrupt. The
+// waiting time counts from the corruption. If it counted from when the log is too large, the disk could fill meanwhile.
+void LogTruncation::truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
+                                          const NodeState& node, Instant now) {
   const auto may_shorten = [&](RangeId range) {
     Replica* replica = ranges_.find(range);
     return replica != nullptr && replica->core().damaged() && !replica->applier().changes_tablet() &&

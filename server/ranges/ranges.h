@@ -47,7 +47,7 @@ class RangeObserver {
 };
 
 // Thread safety: on the range loop. Owns the replicas. One is destroyed only in a task of its own, so a pointer to it
-// holds until the present task ends.
+// holds until the current task ends.
 class Ranges : DataPlanePart {
  public:
   using Replicas = std::map<RangeId, std::unique_ptr<Replica>>;
@@ -97,11 +97,11 @@ class Ranges : DataPlanePart {
 
   // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
   // in the way.
-  bool may_make(const sharding::RangeDescriptor& range) const;
+  bool may_create_replica(const sharding::RangeDescriptor& range) const;
   void record(const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   // Starts a replica whose tablet a split or merge has made.
-  void add_born(const sharding::RangeDescriptor& range, Birth birth);
+  void add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth);
   // A tablet that a split or merge has made does not know its number of keys at first. Until KeyCounter has counted
   // them, its entry here has the keys of its parents. After a split the left half stands for both.
   struct InheritedKeys {
@@ -113,7 +113,7 @@ class Ranges : DataPlanePart {
 
  private:
   // ranges_recovery.cc
-  Result<void> install_again(RangeId range, const storage::RecoveredGroup& group);
+  Result<void> resume_snapshot_install(RangeId range, const storage::RecoveredGroup& group);
   void recover_from_states(storage::LogRecovery& recovery);
   Result<void> recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
 
@@ -129,12 +129,12 @@ class Ranges : DataPlanePart {
   Result<bool> prepare_tablets();  // True: more tablets are to be made.
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
-  bool is_needless(const Replica& replica) const;
+  bool is_obsolete(const Replica& replica) const;
   void forget_removed(Replica& replica);
-  bool needs_turns(const Replica& replica) const;
+  bool needs_ticks(const Replica& replica) const;
   void destroy_all(std::span<const RangeId> ranges);
   void drop_tablets();
-  void follow_shapes();
+  void rebuild_range_map();
 
   NodeStorage& storage_;
   ReplicaHost& host_;
@@ -157,7 +157,7 @@ class Ranges : DataPlanePart {
   std::set<RangeId> newborn_;
   std::map<RangeId, InheritedKeys> inherited_keys_;
   std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
-  size_t hurried_ = 0;                // Periodic work makes so many more visits to idle replicas at the faster pace.
+  size_t hurried_ = 0;                // Periodic work makes this many more visits to idle replicas at the faster pace.
   RangeId visited_;                   // The last idle replica that periodic work has visited.
   // Remote replicas that have sent messages, but that the local configuration does not know yet.
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;

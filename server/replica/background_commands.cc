@@ -19,16 +19,18 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kPinnedKeysMax = 256;  // for more keys the whole tablet is pinned
-constexpr size_t kFreeReadsMax = 16;    // further ones hold their keys, and count as waiting
+constexpr size_t kPinnedKeysMax = 256;  // A command with more keys pins the whole tablet.
+// At most this many background reads run without holding their keys. Further ones stay in the queues.
+constexpr size_t kFreeReadsMax = 16;
 constexpr Duration kNamedAfter = 5 * kSecond;
 constexpr uint64_t kWarningLevel = 3;
 constexpr uint32_t kRunsWithoutHold = 3;
 
 bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec()->flags & kRunsScripts) != 0; }
 
-// Only the loop can queue a blocking command that has found nothing. A CLAIM is not queued, because each wake would be
-// as long again. Its node repeats it instead.
+// Only the event loop can register a blocked client, so a blocking command that has found nothing runs there again. A
+// read with CLAIM is the exception, because each wake-up would take as long again. The client's node repeats it
+// instead.
 bool must_block_on_loop(const WaitingCommand& waiting) {
   if (!is_attempt(*waiting.command.spec()) || waiting.detached->reply().starts_with(verdict_text(Verdict::kReply)))
     return false;
@@ -51,24 +53,26 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 
-// A free read is in no queue of its range, so CommandRunner::reassure_peers() does not see it.
-void reassure_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
+// Tells the forwarding node once a second that a background read still waits, so that it does not time out. Such a read
+// has left the queues, so CommandRunner::send_queue_keepalives() does not see it.
+void send_keepalives_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
   host.loop().run_after(kSecond, [&host, target, waiting] {
     if (waiting.expired()) return;
     host.replies().still_queued(target);
-    reassure_while(host, target, waiting);
+    send_keepalives_while(host, target, waiting);
   });
 }
 
 // Evaluates a read in the background, and again whenever it has had to wait for memory. `done` gets the last run.
-void evaluate_in_turn(ReplicaHost& host, const ReplyTarget& target, const std::shared_ptr<DetachedCommand>& command,
-                      const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
+void evaluate_when_memory_allows(ReplicaHost& host, const ReplyTarget& target,
+                                 const std::shared_ptr<DetachedCommand>& command,
+                                 const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
   const auto evaluated = [&host, target, command, done] {
     const WorkMemory& memory = command->counted_memory();
     if (!memory.must_wait()) return done(command);
-    if (target.kind == ReplyTarget::Kind::kPeer) reassure_while(host, target, command);
+    if (target.kind == ReplyTarget::Kind::kPeer) send_keepalives_while(host, target, command);
     const auto start = [&host, target, command, done](MemoryReservation turn) {
-      if (turn.bytes() != 0) return evaluate_in_turn(host, target, command->again(std::move(turn)), done);
+      if (turn.bytes() != 0) return evaluate_when_memory_allows(host, target, command->again(std::move(turn)), done);
       command->reply() = error_reply(command->counted_memory().refuse());
       done(command);
     };
@@ -78,7 +82,7 @@ void evaluate_in_turn(ReplicaHost& host, const ReplyTarget& target, const std::s
 }
 }  // namespace
 
-bool BackgroundCommands::takes(const CommandCall& call) const {
+bool BackgroundCommands::is_too_large_for_loop(const CommandCall& call) const {
   const CommandSpec& spec = *call.spec;
   if (call.argv.size() <= replica_.options.arguments_here_max) return false;
   if (!key_positions(spec).any() || is_internal(spec.name)) return false;
@@ -97,10 +101,10 @@ BackgroundCommands::Validated* BackgroundCommands::find_validated(const WaitingC
 
 void BackgroundCommands::detach(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(), "a background thread to evaluate the command");
-  waiting.waits_for = WaitsFor::kRows;
+  waiting.waits_for = WaitsFor::kBackground;
   std::vector<std::string_view> argv;
   if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
-    // What was written to its keys before is read from the tablet.
+    // The background thread reads only the tablet, so the earlier writes have to be applied first.
     return batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
   }
   Validated& validated = validated_[waiting.id];
@@ -108,15 +112,15 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   const ReplyAddress* only_of = validated.wants_hold ? nullptr : &waiting.command.target();
   if (const WaitingCommand* earlier =
           validated.wants_hold || waiting.lists_keys ? queues_.last_before(&waiting, only_of) : nullptr) {
-    waiting.state.turn = {};  // The earlier command may wait for a turn.
+    waiting.state.turn = {};  // Release the reserved memory, which the earlier command may be waiting for.
     return queues_.wait_behind(waiting, *earlier);
   }
   if (!validated.is_script) return begin_run(waiting);
-  waiting.awaits_turn = true;
+  waiting.waits_for = WaitsFor::kScriptThread;
   replica_.loop.await_script_thread([this, alive = life_.watch(), id = waiting.id](ScriptThread thread) {
     WaitingCommand* admitted = alive.expired() ? nullptr : queues_.find(id);
     if (admitted == nullptr) return;
-    admitted->awaits_turn = false;
+    admitted->waits_for = WaitsFor::kBackground;
     validated_.at(id).thread = std::move(thread);
     replica_.touch();
     begin_run(*admitted);
@@ -156,10 +160,11 @@ void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
 
 void BackgroundCommands::start(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
-  if (runner_.is_void(waiting)) return runner_.start_again(waiting);  // a flush or swap may not be applied yet
+  // A FLUSHDB or SWAPDB has come in between, and may not be applied yet.
+  if (runner_.is_outdated(waiting)) return runner_.start_again(waiting);
   runner_.begin_turn();
   std::vector<std::string_view> argv;
-  // With the same seed a script mostly comes to the keys that it holds from its last run.
+  // With the same random seed, a repeated script usually uses the same keys, which it holds from its last run.
   if (waiting.state.seed == 0) waiting.state.seed = replica_.loop.random() | 1;
   const uint64_t versions = runner_.evaluator().version_counter(), seed = waiting.state.seed;
   const DetachedCommand::Facts facts{batches_.turn_ms(),
@@ -172,7 +177,7 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
                                      runner_.evaluator().indexes()};
   const CommandCall call = waiting.command.call(argv);
   if (replica_.uses.active()) replica_.uses.note(call, (call.spec->flags & kWrite) != 0);
-  // Only the evaluation knows where the keys of several databases lie.
+  // With several databases, the row keys are known only during the evaluation, so the whole tablet is pinned.
   const bool anywhere =
       has_databases(replica_.shape) && (call.place.database != 0 || call.spec == &kCountDatabaseCommand ||
                                         !runner_.evaluator().certainly_lacks(kDatabasesRow));
@@ -184,12 +189,13 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   const Validated* validated = find_validated(waiting);
   if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
       replica_.free_reads < kFreeReadsMax && replica_.may_read_by_lease(replica_.loop.now()))
-    return read_freely(waiting);
+    return read_without_holding_keys(waiting);
   step(waiting);
 }
 
-// The lease held when the rows were pinned. The reply is right for that moment, whoever writes or leads later.
-void BackgroundCommands::read_freely(WaitingCommand& waiting) {
+// Runs a long read without holding its keys. The lease was valid when the rows were pinned, so the reply is
+// linearizable at that moment, regardless of later writes or leaders.
+void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
   ++replica_.free_reads;
   const auto done = [&host = replica_.host, &replica = replica_, alive = replica_.life.watch(),
                      target = waiting.command.target()](const std::shared_ptr<DetachedCommand>& command) {
@@ -203,13 +209,13 @@ void BackgroundCommands::read_freely(WaitingCommand& waiting) {
     host.replies().deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  evaluate_in_turn(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
+  evaluate_when_memory_allows(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
   runner_.finish(waiting);
 }
 
 void BackgroundCommands::step(WaitingCommand& waiting) {
   Task work = [command = waiting.detached] { command->step(); };
-  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::stepped);
+  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::on_step_done);
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !validated->thread)
     return replica_.loop.run_long_command(std::move(work), std::move(done));
@@ -217,7 +223,7 @@ void BackgroundCommands::step(WaitingCommand& waiting) {
   replica_.loop.run_long_script(std::move(validated->thread), std::move(work), std::move(done));
 }
 
-void BackgroundCommands::stepped(WaitingCommand& waiting) {
+void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (const auto& error = command.pinned().error()) {
     replica_.tablet.report(command.pinned());
@@ -226,17 +232,18 @@ void BackgroundCommands::stepped(WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (command.counted_memory().must_wait()) {
     const uint64_t bytes = command.counted_memory().wanted_bytes();
-    if (validated != nullptr) discard(waiting);  // It must keep neither a thread nor the write hold while it waits.
-    return runner_.await_turn(waiting, bytes);
+    // A command that waits for memory must neither occupy a thread nor block the range's writes.
+    if (validated != nullptr) discard(waiting);
+    return runner_.await_memory(waiting, bytes);
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (!(validated != nullptr ? validate(waiting, *validated) : holds_partners(waiting))) return;
+  if (!(validated != nullptr ? validate(waiting, *validated) : holds_all_used_keys(waiting))) return;
   if (command.leader_wanted() || must_block_on_loop(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
   }
-  command.piece().empty() ? ready_.push_back(waiting.id) : runner_.staged_rows().add_piece(waiting);
+  command.piece().empty() ? ready_.push_back(waiting.id) : runner_.write_stager().add_piece(waiting);
   replica_.touch();
 }
 
@@ -244,9 +251,9 @@ void BackgroundCommands::discard(WaitingCommand& waiting) {
   end_run(waiting);
   if (!waiting.detached) return;
   waiting.maps_databases = false;
-  runner_.staged_rows().abandon(waiting);
+  runner_.write_stager().abandon(waiting);
   waiting.detached->cancel();
-  // It may have millions of rows to free.
+  // Destroy the evaluation in the background, because it may have millions of rows to free.
   replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
 }
 
@@ -271,10 +278,11 @@ void BackgroundCommands::propose_ready() {
   }
 }
 
-// False: the log has no room yet, or a cut holds the range.
+// Proposes the effects of a finished evaluation. False: try again later, because the log is full or a consistent
+// snapshot has locked the range.
 bool BackgroundCommands::propose(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (runner_.is_void(waiting)) {
+  if (runner_.is_outdated(waiting)) {
     runner_.start_again(waiting);
     return true;
   }
@@ -287,8 +295,9 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     const bool leaves = leaves_slot(bytes) && may_leave(*call.spec);
     if (leaves) runner_.send_back(call, bytes, &waiting);
     if (runner_.ended()) return true;
-    if (call.place.needs_all_keys) runner_.count_if_crossing(call, command.has_crossed_slots(), {});
-    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices());
+    if (call.place.needs_all_keys) count_if_crossing(replica_.load, call, command.has_crossed_slots(), {});
+    const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices()) ==
+                                       ReplyDelivery::kWritten;
     at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
     return true;
   }
@@ -296,8 +305,8 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     behind_hold_.push_back(waiting.id);
     return true;
   }
-  if (runner_.participant().is_cut()) return false;
-  batches_.propose_open();  // what was evaluated before comes first
+  if (runner_.participant().is_locked_for_snapshot()) return false;
+  batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
   if (batches_.has_open() || batches_.awaits_commits(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
@@ -308,18 +317,22 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   }
   if (!validate_listing(waiting)) return true;
 
-  runner_.begin_turn();  // not sooner: it asks for another end of the turn, which would come here again
+  // This schedules another end_turn(). Before the checks above, that would make a waiting command spin.
+  runner_.begin_turn();
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().note_detached(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
-  if (command.take_index_work()) runner_.maintain_indexes_after(runner_.evaluator().pending().batch_number());
-  runner_.staged_rows().close(waiting, command.effects());
+  if (command.take_index_work()) {  // Index maintenance can read these writes only once they are applied.
+    batches_.after(runner_.evaluator().pending().batch_number(),
+                   [this] { replica_.host.maintain_indexes(replica_.range, false); });
+  }
+  runner_.write_stager().close(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {
-    // Bulk rows exist only where one entry was too small, and that is also the limit of a transaction.
+    // A command with bulk rows did not fit into one log entry, so it would also be too large for a transaction.
     const size_t bytes = command.bulk_prefixes().empty() ? size : SIZE_MAX;
-    runner_.count_if_crossing(call, command.has_crossed_slots(), {bytes, command.effects().count()});
+    count_if_crossing(replica_.load, call, command.has_crossed_slots(), {bytes, command.effects().count()});
   }
   replica_.admission.wrote(replica_.self, size);
   const uint64_t batch = runner_.evaluator().pending().batch_number();
@@ -340,7 +353,7 @@ bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated)
   DetachedCommand& command = *waiting.detached;
   const KeyNames keys = command.take_used_keys();
   waiting.lists_keys = waiting.lists_keys || command.listed_keys;
-  // A run that changes nothing has its place in the order of all commands where its rows were pinned.
+  // A run that changes nothing needs no validation: it is linearized at the moment when its rows were pinned.
   if (validated.pin_is_complete && command.effects().empty() && !command.sends_messages()) return true;
   if (!validate_listing(waiting)) return false;
   std::string prefix;
@@ -359,8 +372,8 @@ bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated)
   return false;
 }
 
-// No key stands for what a listing has seen. So this is asked again at the moment when the effects enter the log.
-// False: the command runs again.
+// A command that has listed keys, as KEYS does, conflicts with any write, and holding keys cannot protect it. So this
+// check is repeated when its effects enter the log. False: the command runs again.
 bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !waiting.detached->listed_keys || CAIRN_PLANTED("listing-unchecked")) return true;
@@ -370,8 +383,9 @@ bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
   return false;
 }
 
-// False: a rule has led it to a key that it did not hold and had not pinned, so it runs again with that key.
-bool BackgroundCommands::holds_partners(WaitingCommand& waiting) {
+// False: a time series compaction rule has led the command to a key that it had neither held nor pinned, so it runs
+// again with that key.
+bool BackgroundCommands::holds_all_used_keys(WaitingCommand& waiting) {
   const KeyNames keys = waiting.detached->take_used_keys();
   if (std::ranges::includes(waiting.partners, keys)) return true;
   waiting.partners.insert(keys.begin(), keys.end());
@@ -383,21 +397,21 @@ size_t BackgroundCommands::script_count() const {
   return static_cast<size_t>(std::ranges::count_if(validated_ | std::views::values, &Validated::is_script));
 }
 
-// Those whose effects are in the log end by themselves.
+// Scripts whose effects are already in the log cannot be killed, and finish normally.
 size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
   std::vector<uint64_t> ids;
   for (const auto& [id, script] : validated_) {
     if (script.is_script && script.run_time(replica_.loop.now()) >= least && !queues_.find(id)->proposed)
       ids.push_back(id);
   }
-  // The last ones first: none of them shall begin again because one in front of it is gone.
+  // In reverse order, so that removing one script does not start another that is about to be killed.
   for (const uint64_t id : std::views::reverse(ids)) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, reply);
   }
   return ids.size();
 }
 
-void BackgroundCommands::watch_scripts() {
+void BackgroundCommands::enforce_script_timeouts() {
   const Instant now = replica_.loop.now();
   for (auto& [id, script] : validated_) {
     if (!script.is_script) continue;

@@ -24,8 +24,8 @@ class BackgroundCommands {
   BackgroundCommands(ReplicaState& replica, CommandRunner& runner, ProposalBatcher& batches, CommandQueues& queues)
       : replica_(replica), runner_(runner), batches_(batches), queues_(queues) {}
 
-  bool takes(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
-  void detach(WaitingCommand& waiting);       // Begins the background evaluation, once all earlier effects are applied.
+  bool is_too_large_for_loop(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
+  void detach(WaitingCommand& waiting);  // Begins the background evaluation, once all earlier effects are applied.
   // Has a background thread evaluate the command, or prepare the next part of its large result for the log.
   void step(WaitingCommand& waiting);
   void discard(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
@@ -33,7 +33,8 @@ class BackgroundCommands {
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
 
-  // Whether a script on the loop sees all that its listing has to see. `waiting` is null if it has not had to wait.
+  // Whether a script on the event loop may list keys, which requires that all earlier writes are visible there.
+  // `waiting` is null if it has not had to wait.
   bool may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
   bool validates_any() const { return written_.has_runs(); }
   void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
@@ -41,19 +42,20 @@ class BackgroundCommands {
   size_t script_count() const;
   // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
   size_t end_scripts(Duration least, std::string_view reply);
-  void watch_scripts();  // Logs the scripts that run for long, and ends those that exceed their time.
+  void enforce_script_timeouts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
-  // What is kept of a command whose runs are validated, from its first run in the background to its end.
+  // The state of a command that discovers its keys while it runs, from its first background run to its end.
   struct Validated {
     WrittenKeys::Run run = 0;  // 0: the command has no run just now.
     Instant run_began = 0;
-    Duration earlier_runs = 0;  // The runs before the present one have taken so long together.
-    ScriptThread thread = {};   // The present run of a script has this until its evaluation is handed over.
+    Duration earlier_runs = 0;  // The total duration of the earlier runs.
+    ScriptThread thread = {};   // The thread reserved for the script, until its evaluation starts there.
     uint32_t failed_runs = 0;
     // The pinned rows have every write that was acknowledged, or was sent by the same connection, before the run.
     bool pin_is_complete = false;
-    bool wants_hold = false;  // Further runs take the write hold.
+    // Further runs block all other writes of the range (the write hold), so that they cannot starve.
+    bool wants_hold = false;
     bool is_script = false;
     bool named = false;  // The server's log has a warning about this script.
 
@@ -65,11 +67,11 @@ class BackgroundCommands {
   void end_run(const WaitingCommand& waiting);
   void end_write_hold(const WaitingCommand& waiting);
   void start(WaitingCommand& waiting);
-  void read_freely(WaitingCommand& waiting);
-  void stepped(WaitingCommand& waiting);
+  void read_without_holding_keys(WaitingCommand& waiting);
+  void on_step_done(WaitingCommand& waiting);
   bool validate(WaitingCommand& waiting, Validated& validated);
   bool validate_listing(WaitingCommand& waiting);
-  bool holds_partners(WaitingCommand& waiting);
+  bool holds_all_used_keys(WaitingCommand& waiting);
   bool propose(WaitingCommand& waiting);
 
   ReplicaState& replica_;

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kWakesAtOnce = 1000;  // then others have their turn
+constexpr size_t kWakesAtOnce = 1000;  // After this many woken clients, the event loop does other work.
 
 bool found_nothing(const Evaluation& result, std::string_view reply) {
   return result.outcome == Evaluation::Outcome::kReplied && reply == verdict_text(Verdict::kNothing);
@@ -17,8 +17,8 @@ bool has_taken(const Evaluation& result, std::string_view reply) {
 }
 }  // namespace
 
-bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply,
-                                WaitingCommand* waiting) {
+ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, RespWriter& reply,
+                                         WaitingCommand* waiting) {
   const size_t start = reply.size();
   const auto answer = [&](std::string_view text, uint64_t batch = 0) {
     reply.raw(text);
@@ -31,7 +31,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
   const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
     runner.batches().repeat(call, *receipt);
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (ticket.term != term_.value) {
     std::string verdict = verdict_text(Verdict::kTerm);
@@ -43,7 +43,7 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
 
   bool were_empty = false;
   if (Waiter* earlier = waiters_.find(ticket.client)) {
-    if (earlier->ticket.command == ticket.command) {  // this attempt takes its place
+    if (earlier->ticket.command == ticket.command) {  // The new attempt inherits the place in the queue.
       were_empty = waiters_.has_found_nothing(*earlier);
       ticket.waited = ticket.waited || were_empty;
       ticket.arrival_us = earlier->ticket.arrival_us;
@@ -56,14 +56,14 @@ bool BlockingCommands::evaluate(CommandRunner& runner, const CommandCall& call, 
     ticket.arrival_us = replica_.arrival_us = std::max(replica_.arrival_us + 1, replica_.loop.wall_ms() * 1000);
 
   const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
-  if (waits && (ticket.waited || waiters_.has_rival(call.place, attempt->wait)))
+  if (waits && (ticket.waited || waiters_.has_woken_competitor(call.place, attempt->wait)))
     return add_waiter(call, *attempt, were_empty ? Keys::kWereEmpty : Keys::kUnchecked, reply);
   if (ticket.waited || ticket.mode == BlockingTicket::Mode::kWithdraw)
     return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
   if (waits && found_nothing(result, text)) {
-    // A poll may have recorded its consumer. The reply at its timeout waits for that batch.
+    // XREADGROUP may have created its consumer without finding entries. The reply at its timeout waits for that write.
     if (result.effect_bytes > 0) replica_.admission.wrote(replica_.self, result.effect_bytes);
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
@@ -77,47 +77,52 @@ void BlockingCommands::withdraw_early(const CommandCall& call) {
   if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw) (void)waiters_.admit(attempt->ticket);
 }
 
-bool BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply) {
+ReplyDelivery BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys,
+                                           RespWriter& reply) {
   replica_.arrival_us = std::max(replica_.arrival_us, attempt.ticket.arrival_us);
   const bool full = waiters_.bytes() >= replica_.options.waiting_bytes_max;
   full ? reply.error("BUSY too many clients are blocked in this range")
        : waiters_.add(call, attempt, keys, replica_.loop.now());
-  return full;
+  return full ? ReplyDelivery::kWritten : ReplyDelivery::kDeferred;
 }
 
-// Nobody waits for the reply of `call` itself. What it finds answers the attempt that is in the queue.
-bool BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
-                                     WaitingCommand* waiting) {
+// Checks one key for a woken client. `call` is internal, and its result becomes the reply to the client's waiting
+// attempt.
+ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
+                                              WaitingCommand* waiting) {
   Waiter* waiter = waiters_.find(wake.ticket.client);
-  if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return false;
+  if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return ReplyDelivery::kDeferred;
   std::string text;
   RespWriter reply(text, call.proto);
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
-  if (result.outcome == Evaluation::Outcome::kTooLong) {  // the client's attempt goes to the background, with this key
+  // If the evaluation is too long for the event loop, the client's attempt continues in the background with this key.
+  if (result.outcome == Evaluation::Outcome::kTooLong) {
     const std::string ticket = waiter->ticket.encode();
     std::vector<std::string_view> words{kAttemptCommand.name, ticket};
     words.insert(words.end(), wake.argv.begin(), wake.argv.end());
     const CommandCall attempt{&kAttemptCommand, words, call.place, call.proto, waiters_.remove(*waiter).target()};
-    if (runner.conclude(attempt, reply, 0, result, waiting)) replica_.replies.deliver(attempt.target, text);
+    if (runner.conclude(attempt, reply, 0, result, waiting) == ReplyDelivery::kWritten)
+      replica_.replies.deliver(attempt.target, text);
     if (waiting != nullptr) waiting->command = OwnedCommand(attempt);
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (result.outcome != Evaluation::Outcome::kReplied) return runner.conclude(call, reply, 0, result, waiting);
   if (found_nothing(result, text)) {
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
-    return false;
+    return ReplyDelivery::kDeferred;
   }
   if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
-  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr)) replica_.replies.deliver(attempt.target(), text);
-  return false;
+  if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr) == ReplyDelivery::kWritten)
+    replica_.replies.deliver(attempt.target(), text);
+  return ReplyDelivery::kDeferred;
 }
 
 void BlockingCommands::serve_woken(CommandRunner& runner) {
   serving_ = true;
   answer_dismissed();
-  // The waiter may leave while it runs, so this is a copy. One copy serves all its keys that follow each other.
+  // The command is copied, because its evaluation may remove the waiter. Consecutive keys of one waiter share the copy.
   OwnedCommand command;
   std::vector<std::string_view> argv;
   CommandCall call;
@@ -134,12 +139,13 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
     if (!attempt) continue;
     std::vector<std::string_view> words = for_one_key(*attempt->spec, attempt->argv, attempt->wait, key);
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
-    std::string unused;  // if the wake is refused, the next renewal looks again
+    // If the wake-up is refused, the key is checked again when the client's node renews its attempt.
+    std::string unused;
     RespWriter reply(unused, call.proto);
     runner.execute({&kWakeCommand, words, call.place, call.proto, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, reply);
   }
   serving_ = false;
-  if (waiters_.has_work() && runner.leads()) runner.go_on_later();
+  if (waiters_.has_work() && runner.leads()) runner.run_ready_later();
 }
 
 void BlockingCommands::answer_dismissed() {

@@ -15,11 +15,12 @@
 
 namespace cairn::server {
 namespace {
-// Of waiting commands that can go on; then others have their turn.
+// Ready commands run for at most this time and number. Then the event loop does other work.
 constexpr Duration kSliceMax = 4 * kMillisecond;
 constexpr size_t kCommandsAtOnce = 1000;
 constexpr Duration kReassureEvery = kSecond;
-constexpr uint32_t kVoidedMax = 2;  // then flushes and swaps wait for the command
+// Once FLUSHDB or SWAPDB has restarted a command this often, further ones wait for it.
+constexpr uint32_t kVoidedMax = 2;
 }  // namespace
 
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
@@ -29,7 +30,7 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
                  {leadership.term(), ++replica.leaderships, replica.audience.get(),
                   replica.convergent() ? &replica.host.row_steps() : nullptr,
                   [this](std::string_view key) { return is_free(key, evaluating_); },
-                  [this] { return long_commands_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
+                  [this] { return background_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
                   replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
@@ -37,33 +38,33 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
 void CommandRunner::end(ReplyGate::Leftovers& left) {
   replica_.receipts.forget_pending();
   replica_.write_receipts.forget_pending();
-  ++replica_.leaderships;  // the end is a moment of its own, behind every watch
+  ++replica_.leaderships;  // This invalidates every WATCH that began under this runner.
   ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
-    long_commands_.end(waiting);
+    background_.end(waiting);
     if (!waiting.proposed) left.again.push_back({waiting.order, std::move(waiting.command)});
   }
-  for (auto& [order, command] : std::exchange(counting_, {})) left.again.push_back({order, std::move(command)});
+  internal_.end(left);
   participant_.end(left);
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
-  return long_commands_.has_ready() ||
+  return background_.has_ready() ||
          (replica_.admission.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
 bool CommandRunner::idle() const {
-  return queues_.all().empty() && staged_rows_.swept() && participant_.idle() && batches_.feed().is_current() &&
+  return queues_.all().empty() && write_stager_.swept() && participant_.idle() && batches_.feed().is_current() &&
          replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
 Replica::Backlog CommandRunner::backlog() const {
-  return {batches_.pending_bytes(), long_commands_.script_count(), leadership_.blocking().waiters().size(),
-          staged_rows_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
+  return {batches_.pending_bytes(), background_.script_count(), leadership_.blocking().waiters().size(),
+          write_stager_.writes_chunks(), replica_.shape.feed.empty() ? nullptr : &batches_.feed()};
 }
 
 std::string CommandRunner::waiting_text() const {
@@ -74,28 +75,28 @@ std::string CommandRunner::waiting_text() const {
                      gate.done_round(), queues_.all().size(), std::ranges::count_if(queues_.all(), fetches));
 }
 
-void CommandRunner::reassure_peers() {
+void CommandRunner::send_queue_keepalives() {
   const Instant now = replica_.loop.now();
   if (queues_.all().empty() || now < reassured_at_ + kReassureEvery || CAIRN_PLANTED("deadline-counts-queueing"))
     return;
   reassured_at_ = now;
-  for (const ReplyTarget& target : queues_.moving_for_peers(now - kReassureEvery, batches_.feed().holds_writes()))
+  for (const ReplyTarget& target : queues_.keepalive_targets(now - kReassureEvery, batches_.feed().holds_writes()))
     replica_.replies.still_queued(target);
 }
 
-void CommandRunner::go_on() {
+void CommandRunner::continue_waiting_work() {
   if (has_ready()) run_ready();
-  long_commands_.propose_ready();
-  if (queues_.held(WaitsFor::kLog) > 0) resume_behind();
-  if (queues_.held(WaitsFor::kMemory) > 0 && replica_.admission.admits_writes(replica_.self) &&
+  background_.propose_ready();
+  if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
+  if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admits_writes(replica_.self) &&
       replica_.admission.has_memory_for_large())
     resume_held();
-  staged_rows_.serve();
+  write_stager_.serve();
   participant_.serve();
   leadership_.blocking().serve(*this);
 }
 
-// Null: too many wait already, and `reply` says so.
+// Returns null if too many commands wait already. `reply` has the error then.
 WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& reply) {
   WaitingCommand* waiting = queues_.add(call);
   if (waiting == nullptr) {
@@ -109,26 +110,25 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
   return waiting;
 }
 
-// What it has read or written so far belongs to a database as it no longer is.
-bool CommandRunner::is_void(const WaitingCommand& waiting) const {
+bool CommandRunner::is_outdated(const WaitingCommand& waiting) const {
   const DatabaseChangeTracker& epochs = evaluator_.epochs();
   return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
          (waiting.maps_databases && epochs.last() != waiting.data_epoch);
 }
 
-// Before an evaluation. False: it has to wait for a flush or a swap, and is run again.
-bool CommandRunner::bring_up_to_date(WaitingCommand& waiting) {
+// Before an evaluation, drops the rows and chunks of the command that have become outdated. False: the command has to
+// wait behind a FLUSHDB or SWAPDB, and runs again afterwards.
+bool CommandRunner::drop_outdated_state(WaitingCommand& waiting) {
   if (waiting.data_epoch == evaluator_.epochs().last()) return true;
-  const bool voided = is_void(waiting), overtaken = waiting.data_epoch == 0;
+  const bool voided = is_outdated(waiting), overtaken = waiting.data_epoch == 0;
   waiting.data_epoch = evaluator_.epochs().last();
   waiting.state.fetched.forget(kDatabasesRow);
   if (!voided) return true;
   if (!CAIRN_PLANTED("fetched-row-survives-clear")) waiting.state.forget_rows();
-  if (!CAIRN_PLANTED("chunks-survive-clear")) staged_rows_.discard_chunks(waiting);
+  if (!CAIRN_PLANTED("chunks-survive-clear")) write_stager_.discard_chunks(waiting);
   return overtaken || ++waiting.voided < kVoidedMax || claim_keys(waiting, {std::string(kDatabasesRow)});
 }
 
-// False: other commands have the keys, or had them. The script runs again when it is its turn.
 bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated) {
   if (CAIRN_PLANTED("script-ignores-queues")) return true;
   const bool locked = std::ranges::any_of(keys, [&](const std::string& key) { return participant_.locks(key); });
@@ -140,27 +140,27 @@ bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bo
   return false;
 }
 
-// A later command may have effects in the log that only the tablet is going to show.
+// Runs the command again once all pending writes are applied. Those of a background command are not in the overlay, so
+// they are visible only then.
 void CommandRunner::start_again_later(WaitingCommand& waiting) {
-  waiting.waits_for = WaitsFor::kRows;
+  waiting.waits_for = WaitsFor::kBatch;
   replica_.loop.run_later(life_.guard([this, id = waiting.id] {
     batches_.after(batches_.newest(), with_waiting(id, this, &CommandRunner::start_again));
   }));
 }
 
-void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
-  waiting.waits_for = WaitsFor::kRows;
-  waiting.awaits_turn = true;
+void CommandRunner::await_memory(WaitingCommand& waiting, uint64_t bytes) {
+  waiting.waits_for = WaitsFor::kMemoryBudget;
   replica_.trace_wait(waiting.command.target(), "space in the memory budget");
   evaluator_.memory().budget().await_turn(bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
     WaitingCommand* admitted = queues_.find(id);
     if (admitted == nullptr) return;
-    admitted->awaits_turn = false;
     replica_.touch();
     if (turn.bytes() == 0) return answer(*admitted, error_reply(evaluator_.memory().refuse()));
     if (admitted->detached) {
+      admitted->waits_for = WaitsFor::kBackground;
       admitted->detached = admitted->detached->again(std::move(turn));
-      return long_commands_.step(*admitted);
+      return background_.step(*admitted);
     }
     admitted->state.turn = std::move(turn);
     start_again(*admitted);
@@ -168,7 +168,7 @@ void CommandRunner::await_turn(WaitingCommand& waiting, uint64_t bytes) {
 }
 
 void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {
-  // Whose files are damaged leads no longer, a moment from now: the command then runs elsewhere.
+  // A replica with corrupt files is about to give up its leadership, and the next leader will run the command.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && replica_.core().configuration().voters.size() > 1) return;
   answer(waiting, read_error_reply(error));
@@ -178,26 +178,25 @@ std::string read_error_reply(const Error& error) {
   return "-ERR reading the key from disk failed: " + to_string(error) + "\r\n";
 }
 
-// The command runs, unless another one is before it on a key.
+// Runs the command again, as soon as no earlier command holds one of its keys.
 void CommandRunner::start_again(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "a command whose effects are in the log would run again");
-  long_commands_.discard(waiting);
+  background_.discard(waiting);
   waiting.waits_for = WaitsFor::kNothing;
   queues_.make_ready(waiting.id);
   run_ready();
 }
 
-// One command that is done lets the next one run, and thousands may wait for one key: they run one after another, never
-// one inside another, and other clients have their turn in between.
-// While the replica takes no commands, the ready ones stay in line. If the leadership ends, all are handed back in
-// their order. One that left alone would come back behind the later commands of its connection when a transfer fails.
+// Runs the ready commands in a loop with a time limit. Each one may unblock the next, and thousands may wait for one
+// key, so recursion would overflow the stack. During a leadership transfer they all stay queued. If one were rerouted
+// alone and the transfer failed, it would return behind later commands of its connection.
 void CommandRunner::run_ready() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
   const Instant began = replica_.loop.now();
   for (size_t run = 0; queues_.any_ready() && (leads() || CAIRN_PLANTED("one-command-handed-back")); ++run) {
     if (run == kCommandsAtOnce || replica_.loop.now() - began > kSliceMax) {
-      go_on_later();
+      run_ready_later();
       break;
     }
     if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
@@ -206,7 +205,7 @@ void CommandRunner::run_ready() {
   running_ready_ = false;
 }
 
-void CommandRunner::go_on_later() {
+void CommandRunner::run_ready_later() {
   if (std::exchange(later_, true)) return;
   replica_.loop.run_later(life_.guard([this] {
     later_ = false;
@@ -224,28 +223,28 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
     return;
   }
   begin_turn();
-  if (!bring_up_to_date(waiting)) return;
-  // They broke off while this replica could not propose, as during a transfer that failed.
+  if (!drop_outdated_state(waiting)) return;
+  // Chunks are incomplete if the replica could not propose for a while, as during a failed leadership transfer.
   const bool broken_off = std::ranges::any_of(waiting.state.chunked, [](const LongString& t) { return !t.complete(); });
-  if (broken_off) staged_rows_.discard_chunks(waiting);
+  if (broken_off) write_stager_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
   if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
   if (counts_keys(call)) {
-    count_keys(call);
+    internal_.count_keys(call);
     return ended() ? void() : finish(waiting);
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
-  // One whose long strings are written already only has to name them.
+  // A command whose long strings are already in the log only writes references, so it does not count as large.
   const bool hold_back =
-      waiting.state.chunked.empty() ? must_hold(call) : !replica_.admission.admits_writes(replica_.self);
-  if (hold_back) return queues_.hold(waiting, WaitsFor::kMemory);
-  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) tell_of_room();
-  if (waiting.state.overdue) return expire_overdue(waiting, *waiting.state.overdue);
-  if (!waiting.state.on_loop && long_commands_.takes(call)) return long_commands_.detach(waiting);
+      waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admits_writes(replica_.self);
+  if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
+  if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
+  if (waiting.state.overdue) return expiry_.delete_overdue_fields(waiting, *waiting.state.overdue);
+  if (!waiting.state.on_loop && background_.is_too_large_for_loop(call)) return background_.detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
-  const bool replied = evaluate(call, reply, &waiting);
+  const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
   if (ended()) return;
   if (replied) return answer(waiting, bytes);
   if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
@@ -262,21 +261,20 @@ bool needs_room(const CommandCall& call) {
          (is_internal(call.spec->name) || takes_room(*call.spec, call.argv));
 }
 
-// A script is judged call by call, so that one which reads or deletes still runs.
-void CommandRunner::tell_of_room() {
-  CacheState& state = replica_.retention.cache;
-  state.no_room = no_room(replica_);
-  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica_.admission.deletion_room() == DeletionRoom::kLeft;
-  evaluator_.set_retention(replica_.retention);
+void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
+  CacheState& state = replica.retention.cache;
+  state.no_room = no_room(replica);
+  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica.admission.deletion_room() == DeletionRoom::kLeft;
+  evaluator.set_retention(replica.retention);
 }
 
-void CommandRunner::refuse_for_room(WaitingCommand& waiting) {
+void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
   answer(waiting, error_reply(error_for(no_room(replica_))));
 }
 
-bool CommandRunner::must_hold(const CommandCall& call) {
+bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
-  // On a full disk, a script may be the deletion that frees room. So it waits no more than other deletions do.
+  // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
   const auto may_wait = [&] { return can_store() || needs_room(call); };
   if (!replica_.admission.admits_writes(replica_.self)) return may_wait();
   size_t bytes = 0;
@@ -286,25 +284,25 @@ bool CommandRunner::must_hold(const CommandCall& call) {
 
 void CommandRunner::resume_held() {
   // A large write may be held again at once. It keeps its place before the writes that were not tried.
-  for (size_t left = queues_.held(WaitsFor::kMemory); left > 0 && queues_.held(WaitsFor::kMemory) > 0; --left) {
+  for (size_t left = queues_.held(WaitsFor::kAdmission); left > 0 && queues_.held(WaitsFor::kAdmission) > 0; --left) {
     if (can_store() && !replica_.admission.admits_writes(replica_.self)) {
       queues_.rotate_held(left);
       break;
     }
-    WaitingCommand* waiting = queues_.release(WaitsFor::kMemory);
+    WaitingCommand* waiting = queues_.release(WaitsFor::kAdmission);
     if (waiting == nullptr) continue;
     std::vector<std::string_view> argv;
     const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
-    refused ? refuse_for_room(*waiting) : start_again(*waiting);
+    refused ? refuse_for_disk_space(*waiting) : start_again(*waiting);
   }
-  if (staged_rows_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
+  if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
 
-// Some of what was proposed is committed: writes go on until the log is full again.
-void CommandRunner::resume_behind() {
+// Runs the writes that have waited for commits, until the log is full again.
+void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
-    if (replica_.loop.now() - began > kSliceMax) return go_on_later();
+    if (replica_.loop.now() - began > kSliceMax) return run_ready_later();
     if (WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) start_again(*waiting);
   }
 }
@@ -318,8 +316,8 @@ void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
 }
 
 void CommandRunner::finish(WaitingCommand& waiting) {
-  staged_rows_.discard_chunks(waiting);
-  long_commands_.end(waiting);
+  write_stager_.discard_chunks(waiting);
+  background_.end(waiting);
   queues_.remove(waiting);
   run_ready();
 }
@@ -328,7 +326,7 @@ void CommandRunner::withdraw(const ClosedClients& clients) {
   const std::vector<uint64_t> ids = queues_.abandoned_by(clients);
   if (ids.empty()) return;
   const std::string error = error_reply(kClientClosed);
-  // The last ones first: none of them shall run because one in front of it is gone.
+  // In reverse order, so that removing one command does not start another that is about to be withdrawn.
   for (const uint64_t id : std::views::reverse(ids)) {
     WaitingCommand* waiting = queues_.find(id);
     if (waiting == nullptr) continue;  // leadership was lost meanwhile

@@ -7,8 +7,8 @@
 namespace cairn::server {
 namespace {
 constexpr std::string_view kOpenPrefixesRow = "\xff\xff\xff\xff\x02open";
-constexpr uint64_t kChunksPerEntry = 3;  // of one string; what a small command may have to wait for
-constexpr uint64_t kEntriesPending = 6;  // proposed and not committed, of all long strings of a range
+constexpr uint64_t kChunksPerEntry = 3;  // Entries are kept small, because other commands wait behind them.
+constexpr uint64_t kEntriesPending = 6;  // The most uncommitted entries with chunks in one range.
 }  // namespace
 
 void LargeWriteStager::begin() {
@@ -19,7 +19,7 @@ void LargeWriteStager::begin() {
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
-    for (const LongString& text : waiting.state.chunked) runner_.long_commands().note_staged(text.rows_prefix());
+    for (const LongString& text : waiting.state.chunked) runner_.background().note_staged(text.rows_prefix());
   }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
@@ -32,28 +32,29 @@ void LargeWriteStager::serve() {
   if (has_work() && runner_.leads()) sweep();
   while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memory() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
-    if (WaitingCommand* waiting = first_of(chunking_)) propose_chunks(*waiting);
+    if (WaitingCommand* waiting = front_if_runnable(chunking_)) propose_chunks(*waiting);
   }
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
     if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admits_writes(replica_.self))) return;
-    if (WaitingCommand* waiting = first_of(bulk_)) propose_piece(*waiting);
+    if (WaitingCommand* waiting = front_if_runnable(bulk_)) propose_piece(*waiting);
   }
 }
 
-// Null: the first command has left the line. It is evaluated again, here or elsewhere, or refused.
-WaitingCommand* LargeWriteStager::first_of(LazyQueue<uint64_t>& line) {
+// Returns the first command of the queue if it may continue. Otherwise removes it, restarts or refuses it, and returns
+// null.
+WaitingCommand* LargeWriteStager::front_if_runnable(LazyQueue<uint64_t>& line) {
   WaitingCommand* waiting = queues_.find(line.front());
   const bool valid = waiting != nullptr && runner_.leads() &&
-                     (!runner_.is_void(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
+                     (!runner_.is_outdated(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
   if (valid && runner_.can_store()) return waiting;
   line.pop_front();
   const bool refused = runner_.leads() && !runner_.can_store();
-  if (waiting != nullptr) refused ? runner_.refuse_for_room(*waiting) : runner_.start_again(*waiting);
+  if (waiting != nullptr) refused ? runner_.refuse_for_disk_space(*waiting) : runner_.start_again(*waiting);
   return nullptr;
 }
 
-// The next rows of one command's strings become an entry, with what the turn has gathered before.
+// Adds the next chunks of the command's strings to the open batch, and proposes that batch.
 void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(loaded_, "the list of unfinished writes would be overwritten unread");
   storage::WriteBatch& batch = runner_.open_batch();
@@ -89,12 +90,12 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) {
     write_list(batch);
     if (!CAIRN_PLANTED("bulk-rows-share-a-version")) {
-      for (const std::string& prefix : command.bulk_prefixes()) runner_.long_commands().note_staged(prefix);
+      for (const std::string& prefix : command.bulk_prefixes()) runner_.background().note_staged(prefix);
     }
   }
   batch.append(command.piece());
   replica_.admission.wrote(replica_.self, command.piece().bytes().size());
-  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.long_commands(), &BackgroundCommands::step));
+  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.background(), &BackgroundCommands::step));
 }
 
 void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {
@@ -130,7 +131,7 @@ void LargeWriteStager::sweep() {
 
 void LargeWriteStager::reclaim() {
   sweep();
-  scan_.go_on();
+  scan_.advance();
 }
 
 Prefixes LargeWriteStager::listed() const {

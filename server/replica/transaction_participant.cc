@@ -18,12 +18,15 @@
 namespace cairn::server {
 namespace {
 
-// A step leaves its queue when its origin has been silent for so long. So a lock is given with half of its lease left.
+// A lock request is dropped when its coordinator has been silent for this long. So a granted lock has at least half of
+// its lease left.
 constexpr Duration kLockWaitMax = kSecond;
 constexpr Duration kResolveAgainAfter = kSecond;
 constexpr Duration kChangeWaitTime = 4 * kSecond;
-constexpr Duration kReservationTime = 100 * kMillisecond;  // A node that is lost holds up a key for so long.
-// A range that cannot drain takes transactions for as long as it has refused them, and then tries for twice as long.
+// A key stays reserved for a woken client for at most this long, in case its node has failed.
+constexpr Duration kReservationTime = 100 * kMillisecond;
+// If the open transactions do not finish within the drain time, the range accepts new ones for an equal time, and then
+// drains for twice as long.
 constexpr Duration kFirstDrain = 200 * kMillisecond, kLongestDrain = 4 * kSecond;
 
 constexpr std::string_view kUndecided =
@@ -55,7 +58,7 @@ bool wants_to_write(const CommandCall& call) {
   return is_lock_step(call) ? !only_reads(call) : (call.spec->flags & kWrite) != 0;
 }
 
-// A step may lock the whole range if it is the first in line, and nobody else has begun anything there.
+// A request may lock the whole range if it is first in the queue, and no other command or transaction is in progress.
 bool is_range_free(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
   const auto is_under_way = [](const auto& other) {
     return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
@@ -68,16 +71,16 @@ Duration cut_time_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
-// Returns CutMark::fence_index for the step of a cut.
+// Decodes CutMark::fence_index from a request of a consistent snapshot.
 LogIndex fence_index_of(const TransactionStep& step) {
   Decoder in(step.body);
   (void)in.varint();
   return {in.at_end() ? 0 : in.varint()};
 }
 
-bool say(RespWriter& reply, std::string_view text) {
+ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
   reply.raw(text);
-  return true;
+  return ReplyDelivery::kWritten;
 }
 
 NodeId origin_of(std::string_view transaction) { return {Decoder(transaction).varint()}; }
@@ -114,7 +117,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
-  if (is_cut() && spec.place != CommandPlace::kHome)
+  if (is_locked_for_snapshot() && spec.place != CommandPlace::kHome)
     return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (write_holder_ != 0 && spec.place != CommandPlace::kHome && wants_to_write(call)) return Obstacle{};
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
@@ -125,7 +128,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle
   }
   // A transaction that wants the whole range waits for earlier writes, and those may be waiting for the feed.
   if (spec.place == CommandPlace::kHome || &spec == &feeds::kTakeCommand) return std::nullopt;
-  if (whole_is_wanted_before(waiting)) return Obstacle{};
+  if (has_earlier_range_lock_request(waiting)) return Obstacle{};
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
     if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
@@ -139,12 +142,13 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_k
                                                                                    const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   const bool reads = only_reads(call);
-  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());  // see RowView::use_key()
+  // RowView::use_key() explains why a read with additional keys cannot share locks.
+  const bool shares = reads && (waiting == nullptr || waiting->partners.empty());
   bool names_keys = false;
   std::optional<Obstacle> found;
   const auto look_at = [&](std::string_view key) {
     names_keys = true;
-    const Holder* holder = locks_.in_the_way(key, shares);
+    const Holder* holder = locks_.conflicting_holder(key, shares);
     if (holder != nullptr && (!found || holder->intent_since < found->since))
       found = {holder->intent_since, std::string(key)};
     if (!found && change_waiters_.is_reserved(key)) found = {kNever, std::string(key)};
@@ -166,7 +170,7 @@ Instant TransactionParticipant::oldest_intent(uint64_t before_order) {
   return since;
 }
 
-bool TransactionParticipant::whole_is_wanted_before(const WaitingCommand* waiting) {
+bool TransactionParticipant::has_earlier_range_lock_request(const WaitingCommand* waiting) {
   if (whole_waiter_ != 0 && queues_.find(whole_waiter_) == nullptr) {
     whole_waiter_ = 0;
     released_ = true;
@@ -189,14 +193,15 @@ void TransactionParticipant::hold(WaitingCommand& waiting) {
 void TransactionParticipant::await_release(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(),
                       write_holder_ != 0 ? "a long script" : "the locks of another transaction");
-  waiting.state.turn = {};  // The holder may need the memory.
-  waiting.data_epoch = 0;   // the holder may change what it has read
+  waiting.state.turn = {};  // Release the reserved memory, which the lock holder may need.
+  waiting.data_epoch = 0;   // The lock holder may change the rows that this command has fetched.
   queues_.hold(waiting, WaitsFor::kLock);
 }
 
-// Each command that is tried asks for another end of the turn. So commands are tried only if one of them may run now.
+// Retries the commands that wait for locks, but only if one may be able to run. Each retry schedules another call, so
+// the event loop would otherwise spin.
 void TransactionParticipant::serve() {
-  const WaitingCommand* whole = whole_is_wanted_before(nullptr) ? queues_.find(whole_waiter_) : nullptr;
+  const WaitingCommand* whole = has_earlier_range_lock_request(nullptr) ? queues_.find(whole_waiter_) : nullptr;
   const bool whole_is_free =
       whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
   if (std::exchange(released_, false) || whole_is_free) {
@@ -213,44 +218,48 @@ void TransactionParticipant::tick() {
   const Instant now = replica_.loop.now();
   release_if([&](const Holder& holder) { return now >= holder.lease_end; });
   change_waiters_.expire(now);
-  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;  // nobody asks any more
-  look_after_lock_steps(now);
+  // Reset the backoff if drain() has not been called for a long time.
+  if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
+  prune_lock_requests(now);
   std::erase_if(killed_, [now](const auto& transaction) { return now >= transaction.second; });
   released_ = released_ || (queues_.held(WaitsFor::kLock) > 0 && write_holder_ == 0);
   if (released_ || change_waiters_.any_woken()) replica_.touch();
 }
 
-// A step whose origin is silent leaves its queue. So does one whose transaction has locks here already, because those
-// before it may wait for these locks. Such a step was sent twice, or two ranges of the transaction have merged.
-void TransactionParticipant::look_after_lock_steps(Instant now) {
+// Removes waiting lock requests whose coordinator is silent. A request whose transaction already has locks here must
+// not wait either, because earlier commands may wait for those locks. That happens if it was sent twice, or if two
+// ranges of the transaction have merged.
+void TransactionParticipant::prune_lock_requests(Instant now) {
   std::erase_if(awaiting_, [now](const auto& origin) { return now >= origin.second + kLockWaitMax; });
-  std::vector<std::pair<uint64_t, bool>> leaving;  // True: it only tries its keys.
+  std::vector<std::pair<uint64_t, bool>> leaving;  // True: try the locks once. False: refuse the request.
   std::vector<std::string_view> argv;
   for (const auto& [id, waiting] : queues_.all()) {
     if (waiting.command.spec() != &kLockStep) continue;
     const CommandCall call = waiting.command.call(argv);
     const std::string_view transaction = is_lock_step(call) ? TransactionStep::of(call.argv).id : "";
     const bool has_locks = locks_.find(transaction) != nullptr;
-    if (has_locks || now >= last_wanted(transaction, waiting.arrived) + kLockWaitMax)
+    if (has_locks || now >= last_renewed_at(transaction, waiting.arrived) + kLockWaitMax)
       leaving.emplace_back(id, has_locks);
   }
   for (const auto& [id, tries] : leaving) {
     WaitingCommand* waiting = queues_.find(id);
-    if (waiting != nullptr) tries&& runner_.leads() ? try_at_once(*waiting) : runner_.answer(*waiting, kKeysTaken);
+    if (waiting != nullptr)
+      tries&& runner_.leads() ? try_lock_without_waiting(*waiting) : runner_.answer(*waiting, kKeysTaken);
   }
 }
 
-void TransactionParticipant::try_at_once(WaitingCommand& waiting) {
+void TransactionParticipant::try_lock_without_waiting(WaitingCommand& waiting) {
   const uint64_t id = waiting.id;
   const OwnedCommand step = waiting.command;
   std::vector<std::string_view> argv;
   CommandCall call = step.call(argv);
-  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;  // They were released a moment ago.
+  // The transaction's locks have just been released, so the request may keep waiting.
+  if (locks_.find(TransactionStep::of(call.argv).id) == nullptr) return;
   call.spec = &kTryStep;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   runner_.begin_turn();
-  const bool replied = lock(call, reply, nullptr);
+  const bool replied = lock(call, reply, nullptr) == ReplyDelivery::kWritten;
   if (WaitingCommand* left = queues_.find(id)) replied ? runner_.answer(*left, bytes) : runner_.finish(*left);
 }
 
@@ -268,36 +277,38 @@ bool TransactionParticipant::drain() {
 
 // ---- the steps ----
 
-bool TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   CAIRN_ASSERT_MSG(begun_, "a step runs before the intents of earlier leaders have their locks");
-  if (call.argv.size() < TransactionStep::kWords) return say(reply, kLocksLost);
+  if (call.argv.size() < TransactionStep::kWords) return write_step_reply(reply, kLocksLost);
   const TransactionStep step = TransactionStep::of(call.argv);
   switch (call.spec->step_kind) {
     case StepKind::kLock: return lock(call, reply, waiting);
     case StepKind::kRead: return read(call, reply, waiting);
     case StepKind::kPrepare: return prepare(call, reply, waiting);
     case StepKind::kResolve: return resolve(call, reply, waiting);
-    case StepKind::kForget: return forget(call, reply, waiting);
+    case StepKind::kForget: return forget_decisions(call, reply, waiting);
     case StepKind::kRelease: return give_up_locks(call, reply);
-    case StepKind::kRenew: return say(reply, renew(step));
-    case StepKind::kListen: return listen(call, reply);
-    case StepKind::kDrain: return say(reply, drain_for_cut(step));
-    case StepKind::kMark: return say(reply, mark(step));
-    case StepKind::kUnmark: return unmark(call, reply);
+    case StepKind::kRenew: return write_step_reply(reply, renew(step));
+    case StepKind::kListen: return await_key_change(call, reply);
+    case StepKind::kDrain: return write_step_reply(reply, drain_for_snapshot(step));
+    case StepKind::kMark: return write_step_reply(reply, write_snapshot_marker(step));
+    case StepKind::kUnmark: return release_snapshot_lock(call, reply);
     case StepKind::kNone: break;
   }
-  return say(reply, kLocksLost);
+  return write_step_reply(reply, kLocksLost);
 }
 
-bool TransactionParticipant::forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::forget_decisions(const CommandCall& call, RespWriter& reply,
+                                                       WaitingCommand* waiting) {
   for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
   released_ = true;
   const size_t start = reply.size();
   return runner_.conclude(call, reply, start, runner_.run_evaluator(call, reply, waiting), waiting);
 }
 
-// The origin releases its locks, or another node asks the anchor for its decision.
-bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
+// Handles a release by the coordinator, or another node's question to the anchor (the range that records the decision)
+// whether the transaction has committed.
+ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
   if (spec == &kReleaseStep) note_script_time(step);
@@ -308,43 +319,45 @@ bool TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& 
   if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
   if (in_memory) replica_.trace(call.target, {TraceStepKind::kUnlocked});
   if (spec == &kAskAnchorStep)
-    return confirm(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted, runner_.batches().newest());
-  if (killed_.contains(step.id)) return say(reply, kScriptKilled);
-  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return say(reply, kLocksLost);
-  return confirm(call, reply, kStepDone, seen_batch);
+    return reply_once_confirmed(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted,
+                                runner_.batches().newest());
+  if (killed_.contains(step.id)) return write_step_reply(reply, kScriptKilled);
+  if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return write_step_reply(reply, kLocksLost);
+  return reply_once_confirmed(call, reply, kStepDone, seen_batch);
 }
 
-bool TransactionParticipant::confirm(const CommandCall& call, RespWriter& reply, std::string_view text,
-                                     uint64_t seen_batch) {
+ReplyDelivery TransactionParticipant::reply_once_confirmed(const CommandCall& call, RespWriter& reply,
+                                                           std::string_view text, uint64_t seen_batch) {
   const size_t start = reply.size();
   reply.raw(text);
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
 }
 
-bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   for (const std::string_view key : step.keys) {
-    if (!replica_.shape.holds(sharding::key_slot(key), key)) return say(reply, kReshaped);
+    if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
-    if (std::ranges::any_of(replica_.shape.fenced, fences)) return say(reply, error_reply(kFenced));
+    if (std::ranges::any_of(replica_.shape.fenced, fences)) return write_step_reply(reply, error_reply(kFenced));
   }
   Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
-  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return say(reply, kLocksLost);
+  if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return write_step_reply(reply, kLocksLost);
   const Instant now = replica_.loop.now();
   const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
-  if ((holder == nullptr && now < drains_until_) || !may_take(call, mode, holder)) {
+  if ((holder == nullptr && now < drains_until_) || !can_grant_locks(call, mode, holder)) {
     replica_.trace(call.target, {TraceStepKind::kLocksTaken});
-    return say(reply, kKeysTaken);
+    return write_step_reply(reply, kKeysTaken);
   }
   if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
   holder->lease_end =
-      std::max(holder->lease_end, (waiting != nullptr ? last_wanted(step.id, waiting->arrived) : now) + kLockLease);
+      std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.take(*holder, key);
   if (!step.keys.empty())
     replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});
 
-  // From here on it stands in no line: those in front of it there may be waiting for its locks.
+  // Continue as a plain read of rows, which bypasses the key queues. Commands in those queues may be waiting for the
+  // locks just taken.
   const std::string token = holder->token;
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = kRowsStep.name;
@@ -352,26 +365,26 @@ bool TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, co
   return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
 }
 
-// The origin of the transaction has last shown at this time that it is there.
-Instant TransactionParticipant::last_wanted(std::string_view id, Instant arrived) const {
+// Returns when the transaction's coordinator last confirmed that it still waits for the locks.
+Instant TransactionParticipant::last_renewed_at(std::string_view id, Instant arrived) const {
   const auto renewed = awaiting_.find(id);
   return renewed == awaiting_.end() ? arrived : std::max(arrived, renewed->second);
 }
 
-// A step that has waited in line is the first one there, and has found its keys free.
-bool TransactionParticipant::may_take(const CommandCall& call, LockMode mode, const Holder* holder) {
+// Whether the locks can be granted now. A kLockStep has waited in the queues, so its keys are known to be free.
+bool TransactionParticipant::can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder) {
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
   const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
-  if (mode == LockMode::kWholeRange || (holder == nullptr && whole_is_wanted_before(nullptr))) return false;
+  if (mode == LockMode::kWholeRange || (holder == nullptr && has_earlier_range_lock_request(nullptr))) return false;
   if (holder == nullptr && write_holder_ != 0 && mode != LockMode::kShared) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
     if (holder != nullptr && locks_.has(*holder, key)) return true;
     const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
-    return is_next && locks_.in_the_way(key, mode == LockMode::kShared, holder) == nullptr;
+    return is_next && locks_.conflicting_holder(key, mode == LockMode::kShared, holder) == nullptr;
   });
 }
 
-// The attempt of a blocked client watches its keys.
+// Only a blocked client's attempt can use a reservation. Such a request is recognized by its `watches` flag.
 KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
   const TransactionStep step = TransactionStep::of(call.argv);
   KeyNames redeemed;
@@ -386,37 +399,39 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
   return redeemed;
 }
 
-// The answer waits neither for a commit nor for a read round. The transaction's last step here does that.
-bool TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+// The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
+ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   Holder* holder = holder_of(TransactionStep::of(call.argv));
-  if (holder == nullptr) return say(reply, kLocksLost);
+  if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const size_t start = reply.size();
   reply.raw(RowAnswer::head(holder->token, runner_.evaluator().version_counter()));
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
     if (!CAIRN_PLANTED("follower-misses-shown-rows")) shown_batch_ = std::max(shown_batch_, result.seen_batch);
-    return true;
+    return ReplyDelivery::kWritten;
   }
   reply.rollback(start);
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const auto request = PrepareRequest::decode(step.body);
-  if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits")) return say(reply, kScriptKilled);
+  if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits"))
+    return write_step_reply(reply, kScriptKilled);
   Holder* holder = holder_of(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
-      holder->keys.empty() || misses_index(step))
-    return say(reply, kLocksLost);
-  // An origin that knows an older feed may have left events out.
+      holder->keys.empty() || used_outdated_indexes(step))
+    return write_step_reply(reply, kLocksLost);
+  // A coordinator with outdated feed settings may have left events out.
   if (const Feed& feed = runner_.batches().feed().feed();
       feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
-    return say(reply, kLocksLost);
-  // An older origin does not name its fence, so its writes for an import would look like those of a client.
+    return write_step_reply(reply, kLocksLost);
+  // Refuse effects that were evaluated before an import began or ended. Below this level, coordinators do not send the
+  // import fence, so the check would mistake an import's writes for a client's.
   if (replica_.host.level() >= kLiveUndoLevel && !runner_.batches().admits_effects(step_word(step, StepWord::kFence)))
-    return say(reply, kLocksLost);
+    return write_step_reply(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
   const size_t start = reply.size();
@@ -436,15 +451,15 @@ bool TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply,
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-// The next script here sees a later TIME than that of the transaction. A clock that is far ahead does not spread.
+// Ensures that the next script here sees a later TIME than the transaction did. A time far in the future is ignored.
 void TransactionParticipant::note_script_time(const TransactionStep& step) {
   const uint64_t time_us = step_word(step, StepWord::kScriptTime);
   if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
     replica_.script_us = time_us;
 }
 
-// The origin has older definitions than this range, and they may have made it publish too little or too much.
-bool TransactionParticipant::misses_index(const TransactionStep& step) {
+// Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
+bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().indexes();
   if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
@@ -456,12 +471,13 @@ bool TransactionParticipant::misses_index(const TransactionStep& step) {
   return false;
 }
 
-bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
-    if (killed_.contains(TransactionStep::of(call.argv).id)) return say(reply, kScriptKilled);  // It has not prepared.
-    return confirm(call, reply, kStepDone, runner_.batches().newest());
+    // A killed script has prepared no writes in this range.
+    if (killed_.contains(TransactionStep::of(call.argv).id)) return write_step_reply(reply, kScriptKilled);
+    return reply_once_confirmed(call, reply, kStepDone, runner_.batches().newest());
   }
   const size_t start = reply.size();
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
@@ -472,14 +488,15 @@ bool TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply,
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-bool TransactionParticipant::listen(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, RespWriter& reply) {
   const size_t start = reply.size();
   (void)runner_.run_evaluator(call, reply, nullptr);
   const bool changed = reply.size() > start;
   released_ = released_ || change_waiters_.any_reserved();
   replica_.touch();
-  if (changed) return true;
-  return !change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) && say(reply, kStepDone);
+  if (changed) return ReplyDelivery::kWritten;
+  return change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) ? ReplyDelivery::kDeferred
+                                                                          : write_step_reply(reply, kStepDone);
 }
 
 std::string_view TransactionParticipant::renew(const TransactionStep& step) {
@@ -497,19 +514,21 @@ std::string_view TransactionParticipant::renew(const TransactionStep& step) {
 
 // ---- cuts ----
 
-std::string_view TransactionParticipant::drain_for_cut(const TransactionStep& step) {
+std::string_view TransactionParticipant::drain_for_snapshot(const TransactionStep& step) {
   drains_until_ = std::max(drains_until_, replica_.loop.now() + cut_time_of(step));
   release_if([](const Holder& holder) { return !holder.of_cut; });
   return locks_.empty() ? kStepDone : kKeysTaken;
 }
 
-// It need not wait for commands that are under way, for it reads no rows. They are held when they come to write.
-std::string TransactionParticipant::mark(const TransactionStep& step) {
+// Locks the range for a consistent snapshot, and writes its marker to the log. This reads no rows, so it need not wait
+// for running commands. They are held back when they try to write.
+std::string TransactionParticipant::write_snapshot_marker(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
-  // If this node has not heard of the fence yet, it would acknowledge writes that the backup before a restore lacks.
+  // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
+  // the backup taken before the restore.
   const LogIndex fence_index = fence_index_of(step);
   if (fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, fence_index);
-  if (drain_for_cut(step) != kStepDone) return std::string(kKeysTaken);
+  if (drain_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
   const std::string token = next_token();
@@ -528,21 +547,23 @@ std::string TransactionParticipant::mark(const TransactionStep& step) {
   return std::string(kKeysTaken);
 }
 
-// Writes go on at once. Only the answer waits until the mark is committed, and this leader is confirmed.
-bool TransactionParticipant::unmark(const CommandCall& call, RespWriter& reply) {
+// Releases the lock of a consistent snapshot. Writes continue at once, but the reply waits until the marker is
+// committed and the leadership is confirmed.
+ReplyDelivery TransactionParticipant::release_snapshot_lock(const CommandCall& call, RespWriter& reply) {
   const TransactionStep step = TransactionStep::of(call.argv);
   if (drain_time_ == 0) drains_until_ = 0;
   const Holder* holder = locks_.find(step.id);
-  if (holder == nullptr) return say(reply, kLocksLost);
+  if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const bool held = holder->token == step.token;
   const uint64_t mark_batch = holder->seen_batch;
   release(*holder);
-  return held ? confirm(call, reply, kStepDone, mark_batch) : say(reply, kLocksLost);
+  return held ? reply_once_confirmed(call, reply, kStepDone, mark_batch) : write_step_reply(reply, kLocksLost);
 }
 
 void TransactionParticipant::note_write() {
-  CAIRN_ASSERT_MSG(!is_cut() || locks_.of_whole_range()->intent_order == 0, "the locks of an intent would lapse");
-  if (is_cut()) release(*locks_.of_whole_range());
+  CAIRN_ASSERT_MSG(!is_locked_for_snapshot() || locks_.of_whole_range()->intent_order == 0,
+                   "the locks of an intent would lapse");
+  if (is_locked_for_snapshot()) release(*locks_.of_whole_range());
 }
 
 // ---- holders ----
@@ -581,19 +602,19 @@ void TransactionParticipant::release_if(Test test) {
   }
 }
 
-// A read passes shared locks, and deletes a key that has expired.
+// Even a key with a shared lock can change: a read does not wait for such locks, and deletes the key if it has expired.
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
-  // An origin of an older build would never give back a reservation that it does not need.
+  // Reserve keys only if all nodes support that. An older coordinator would never return an unused reservation.
   if (!change_waiters_.empty())
     change_waiters_.changed(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
-  if (is_cut() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
+  if (is_locked_for_snapshot() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }
 
 void TransactionParticipant::break_shared_locks(std::string_view key) {
-  for (const Holder* holder = locks_.in_the_way(key, false); holder != nullptr && holder->mode == LockMode::kShared;
-       holder = locks_.in_the_way(key, false))
+  for (const Holder* holder = locks_.conflicting_holder(key, false);
+       holder != nullptr && holder->mode == LockMode::kShared; holder = locks_.conflicting_holder(key, false))
     release(*holder);
 }
 
@@ -613,7 +634,7 @@ void TransactionParticipant::drop_origin(NodeId node) {
 bool TransactionParticipant::holds_up_others(NodeId node) const {
   if (queues_.held(WaitsFor::kLock) == 0) return false;
   const auto is_its = [node](const Holder* holder) { return holder != nullptr && origin_of(holder->id) == node; };
-  const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.in_the_way(key, false)); };
+  const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.conflicting_holder(key, false)); };
   return std::ranges::any_of(queues_.all(), [&](const auto& entry) {
     const WaitingCommand& waiting = entry.second;
     if (waiting.command.target().node == node) return false;

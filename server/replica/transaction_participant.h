@@ -17,6 +17,7 @@
 // Had node 1 died before step 3, range 9 would have answered "aborted", and range 4 would have dropped the intent.
 #pragma once
 
+#include "server/replica/commit/reply_delivery.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/waiting/command_queues.h"
 #include "server/replica/waiting/key_change_waiters.h"
@@ -62,15 +63,15 @@ class TransactionParticipant {
   }
   // True: a transaction has locked the key, or it is reserved for a blocked client.
   bool locks(std::string_view key) const {
-    return (!locks_.empty() && !is_cut() && locks_.in_the_way(key, false) != nullptr) ||
+    return (!locks_.empty() && !is_locked_for_snapshot() && locks_.conflicting_holder(key, false) != nullptr) ||
            (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
   // True: a cluster-wide snapshot (a cut) has locked the range, so writes wait.
-  bool is_cut() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
+  bool is_locked_for_snapshot() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
   // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
   void note_write();
-  // While a long command has the write hold, all other writes wait, and reads pass. Transactions that have locks here
-  // already go on, so validation alone keeps the holder's run right. The holder is the id of the command, or 0.
+  // The id of the long command that blocks all other writes (the write hold), or 0. Reads continue, and so do
+  // transactions that already have locks here, so the holder's run still has to be validated.
   uint64_t write_holder() const { return write_holder_; }
   void set_write_holder(uint64_t id);
   void break_shared_locks(std::string_view key);  // The readers that lose their locks begin again.
@@ -79,9 +80,8 @@ class TransactionParticipant {
   void hold(WaitingCommand& waiting);
   void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
-  // Runs one step of a transaction or of a cluster-wide snapshot. True: the reply was appended. False: it is delivered
-  // later.
-  bool evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Runs one step of a transaction or of a cluster-wide snapshot.
+  ReplyDelivery evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a
   // cluster-wide snapshot.
   void note_effects(const CommandCall& call, std::string_view operations);
@@ -120,27 +120,28 @@ class TransactionParticipant {
   std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
   std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
   Instant oldest_intent(uint64_t before_order);
-  bool whole_is_wanted_before(const WaitingCommand* waiting);
+  bool has_earlier_range_lock_request(const WaitingCommand* waiting);
 
-  bool lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
-  void look_after_lock_steps(Instant now);
-  void try_at_once(WaitingCommand& waiting);
-  Instant last_wanted(std::string_view id, Instant arrived) const;
-  bool may_take(const CommandCall& call, LockMode mode, const Holder* holder);
+  ReplyDelivery lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  void prune_lock_requests(Instant now);
+  void try_lock_without_waiting(WaitingCommand& waiting);
+  Instant last_renewed_at(std::string_view id, Instant arrived) const;
+  bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
-  bool read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void note_script_time(const TransactionStep& step);
-  bool misses_index(const TransactionStep& step);
-  bool resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool forget(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  bool give_up_locks(const CommandCall& call, RespWriter& reply);
-  std::string_view drain_for_cut(const TransactionStep& step);
-  std::string mark(const TransactionStep& step);
-  bool unmark(const CommandCall& call, RespWriter& reply);
-  bool listen(const CommandCall& call, RespWriter& reply);
+  bool used_outdated_indexes(const TransactionStep& step);
+  ReplyDelivery resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery forget_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery give_up_locks(const CommandCall& call, RespWriter& reply);
+  std::string_view drain_for_snapshot(const TransactionStep& step);
+  std::string write_snapshot_marker(const TransactionStep& step);
+  ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
+  ReplyDelivery await_key_change(const CommandCall& call, RespWriter& reply);
   std::string_view renew(const TransactionStep& step);
-  bool confirm(const CommandCall& call, RespWriter& reply, std::string_view text, uint64_t seen_batch);
+  ReplyDelivery reply_once_confirmed(const CommandCall& call, RespWriter& reply, std::string_view text,
+                                     uint64_t seen_batch);
 
   std::string next_token();
   Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.
@@ -159,7 +160,7 @@ class TransactionParticipant {
   // For each transaction that waits for its first locks here, when its coordinating node last said that it still wants
   // them.
   std::map<std::string, Instant, std::less<>> awaiting_;
-  // For each transaction that SCRIPT KILL has counted, until when its steps are refused. That outlasts its locks.
+  // For each transaction killed by SCRIPT KILL: until when its steps are refused, even after its locks are gone.
   std::map<std::string, Instant, std::less<>> killed_;
   uint64_t write_holder_ = 0;
   uint64_t shown_batch_ = 0;

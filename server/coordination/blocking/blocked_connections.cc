@@ -15,10 +15,10 @@ void BlockedCommand::schedule(Instant due) {
   CAIRN_ASSERT(!left_);
   table_.due_.erase({std::exchange(due_, due), arrival_});
   if (due != kNever) table_.due_.emplace(std::pair(due, arrival_), this);
-  table_.arm();
+  table_.arm_timer();
 }
 
-// Whoever has called into the command keeps it alive.
+// Removes the command from the table. The caller holds a reference, so it is not destroyed here.
 void BlockedCommand::leave() {
   schedule(kNever);
   left_ = true;
@@ -46,7 +46,7 @@ void BlockedConnections::add(const std::shared_ptr<BlockedCommand>& command) {
   command->attempt();
 }
 
-// The attempt comes in the next turn, because another connection's command may be running.
+// The command ends in the next iteration of the event loop, because another connection's command may be running now.
 bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   const auto found = by_session_.find(session);
   if (found == by_session_.end() || stopped_) return false;
@@ -60,7 +60,7 @@ bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   return waits;
 }
 
-void BlockedConnections::arm() {
+void BlockedConnections::arm_timer() {
   if (due_.empty() || due_.begin()->first.first >= armed_) return;
   armed_ = due_.begin()->first.first;
   const auto run = [this, at = armed_] {
@@ -79,7 +79,7 @@ void BlockedConnections::run_due_attempts() {
     command->attempt();
   }
   armed_ = kNever;
-  arm();
+  arm_timer();
 }
 
 }  // namespace cairn::server

@@ -39,21 +39,21 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   }
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
-  // gets its reply in a later turn.
+  // gets its reply in a later iteration of the event loop.
   void walk(KeyPlace place, Argv argv, ReplyDone done);
   TimeSeriesCommandRunner& series() { return series_; }
   FlushGuard& flush_guard() { return flush_guard_; }
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
-    hints_.expect_keys(keyspace, keys, slots, on_followers);
+    prefetcher_.expect_keys(keyspace, keys, slots, on_followers);
   }
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
-    hints_.expect_members(place, key, members, on_followers);
+    prefetcher_.expect_members(place, key, members, on_followers);
   }
-  bool reads_ahead() const override { return hints_.reads_ahead(); }
+  bool reads_ahead() const override { return prefetcher_.reads_ahead(); }
   void read_ahead(KeyPlace place, std::string_view key, bool on_followers) override {
-    hints_.read_ahead(place, key, on_followers);
+    prefetcher_.read_ahead(place, key, on_followers);
   }
   bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
@@ -102,7 +102,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
     const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
     return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
   }
-  bool answers_early(const WrittenSlots& written) const;
+  bool acks_before_commit(const WrittenSlots& written) const;
   bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.
 
   // command_router_everywhere.cc
@@ -118,7 +118,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
                          uint64_t import);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
-  bool asks_for_share(const CommandCall& call) const;
+  bool covers_only_own_slots(const CommandCall& call) const;
   void request(const Request& request, Done done);
 
   DataPlaneHost& host_;
@@ -132,7 +132,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   SearchCommandRunner indexes_{*this, ranges_, range_router_, system_rows_};
   TimeSeriesCommandRunner series_{*this, ranges_, range_router_, indexes_, hub_};
   FlushGuard flush_guard_{*this, hub_};
-  RowPrefetcher hints_;
+  RowPrefetcher prefetcher_;
   LargeCommands large_commands_;
 };
 

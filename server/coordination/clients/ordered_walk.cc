@@ -10,20 +10,20 @@
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kOrderedItemBytes = 80;  // what a key takes here beside its bytes
+constexpr uint64_t kOrderedItemBytes = 80;  // The memory that a key in the result takes besides its bytes.
 
 bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
 }  // namespace
 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
-  set_out(argv);
+  start_from_arguments(argv);
   all_ = left_;
-  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { resumed(position); });
+  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { on_cursor_position(position); });
   loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
 }
 
-void OrderedWalk::set_out(Argv argv) {
+void OrderedWalk::start_from_arguments(Argv argv) {
   ScanOptions options;
   switch (form_) {
     case CommandForm::kKeys:
@@ -49,14 +49,14 @@ void OrderedWalk::set_out(Argv argv) {
   }
 }
 
-// The first argument is the key, or what stands for it.
+// Sends a command to the range of `words[1]`, which is a key or a position in the key order.
 void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   send(argv, {place_.keyspace, sharding::key_slot(words[1])},
        [this, next](std::string_view reply) { (this->*next)(reply); });
 }
 
-void OrderedWalk::resumed(std::string_view position) {
+void OrderedWalk::on_cursor_position(std::string_view position) {
   left_.start = position;
   ask();
 }
@@ -75,7 +75,7 @@ void OrderedWalk::ask() {
                                                                    : sharding::ordered_end(place_.keyspace));
     if (last != nullptr) place = sharding::key_of_bound(last->start_key).value_or("");
   }
-  // Pages grow while keys are passed over, or a small LIMIT would take a page for each key that has expired.
+  // Pages grow with the number of skipped keys. Otherwise a small LIMIT would cost one page for each expired key.
   KeyInterval asked = left_;
   asked.limit = std::max(left_.limit, passed_);
   send_words(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::page);
@@ -114,7 +114,7 @@ void OrderedWalk::ask_long_values() {
   const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
   if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
-  if (complete_ == items_.size()) return more();
+  if (complete_ == items_.size()) return continue_or_finish();
   send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
 }
 
@@ -126,7 +126,7 @@ void OrderedWalk::long_value(std::string_view reply) {
   ask_long_values();
 }
 
-void OrderedWalk::more() {
+void OrderedWalk::continue_or_finish() {
   if (form_ == CommandForm::kRandomKey) {
     if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
     if (ended_) left_.start.clear();

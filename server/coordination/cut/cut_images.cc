@@ -16,13 +16,13 @@ constexpr Duration kImageAwaited = 5 * kSecond;
 
 void CutImages::marked(Replica& replica, uint64_t cut) {
   if (!CAIRN_PLANTED("late-checkpoint") || replica.range() == kSystemRange)
-    return hold(replica, cut, replica.applied());
+    return capture_image(replica, cut, replica.applied());
   loop_.run_after(10 * kMillisecond, [this, range = replica.range(), cut, mark = replica.applied()] {
-    if (Replica* later = ranges_.find(range)) hold(*later, cut, mark);
+    if (Replica* later = ranges_.find(range)) capture_image(*later, cut, mark);
   });
 }
 
-void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
+void CutImages::capture_image(Replica& replica, uint64_t cut, LogIndex mark) {
   Held& held = held_[cut];
   held.lease_end = loop_.now() + kCutLease;
   const std::shared_ptr<Part> part = held.parts[{replica.range(), mark}] = std::make_shared<Part>();
@@ -31,8 +31,8 @@ void CutImages::hold(Replica& replica, uint64_t cut, LogIndex mark) {
   replica.tablet().image([part](Result<Image> image) { part->image = std::move(image); });
 }
 
-// A replica answers a long write before it has applied all of it. A full node would soon drop its copy, so it offers
-// none, and the cut does without it.
+// Waits until the replica has applied everything, because a large write is acknowledged before that. A node with a full
+// disk would soon drop its snapshot, so it offers none.
 void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);
@@ -40,7 +40,7 @@ void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
            replica->applier().sound();
   };
   loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
-    if (ready() && !node_.full.own) hold(*ranges_.find(convergent), cut, {});
+    if (ready() && !node_.full.own) capture_image(*ranges_.find(convergent), cut, {});
     open(cut, convergent, {}, done);
   });
 }

@@ -1,6 +1,6 @@
 // Drives the background work on the indexes of the ranges that this node leads: passes that build an index, and drains
 // that publish terms from the outbox (server/commands/index/maintenance_step.h). All progress is in the ranges' rows,
-// so the next leader goes on with it. The steps of feeds take their turns here too.
+// so the next leader continues with it. The steps of feeds take their turns here too.
 #pragma once
 
 #include <deque>
@@ -28,10 +28,10 @@ class IndexMaintenance : DataPlanePart {
   // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
   // that indexes the range's rows. It calls no replica.
   void wake(RangeId range, bool all);
-  void wake_feed(RangeId range, bool tends);  // See ReplicaHost::publish_feed().
+  void wake_feed(RangeId range, bool maintains_stream);  // See ReplicaHost::publish_feed().
 
  private:
-  enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kTendFeed, kKinds };
+  enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kMaintainStream, kKinds };
   using Name = std::pair<RangeId, Kind>;  // Identifies a background task of a range.
   // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
   // it is woken meanwhile.
@@ -46,11 +46,11 @@ class IndexMaintenance : DataPlanePart {
   void queue(Name name, Duration pause);
   void run_queued();
   void step(Name name);
-  Duration rest_of_pass(Duration step_time);
+  Duration pause_after_pass_step(Duration step_time);
   bool has_served_others();
-  void stepped(Name name, std::string_view reply);
+  void on_step_reply(Name name, std::string_view reply);
   void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
-  void go_on(Name name, std::string next, Duration pause = 0);
+  void continue_at(Name name, std::string next, Duration pause = 0);
   void end_step(Name name, Duration pause);
 
   Ranges& ranges_;

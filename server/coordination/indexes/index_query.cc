@@ -11,8 +11,10 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kTermsTried = 3, kKeysOfQueryPage = 256;
-constexpr size_t kReplyOnLoopMax = 32U << 10;  // bytes that are gathered; more become a reply in the background
-// If the hits of the reply keep changing their ranks before their documents are read, the query reads all at once.
+// If more bytes were collected, the reply is built on a background thread.
+constexpr size_t kReplyOnLoopMax = 32U << 10;
+// If the hits change their order this often before their documents are read, the query reads ranks and documents
+// together.
 constexpr uint32_t kRankingsMax = 3;
 constexpr uint64_t kTimeoutMaxMs = 24ULL * 3600 * 1000;
 constexpr std::string_view kQueryTimedOut = "-ERR Timeout limit was reached\r\n";
@@ -53,7 +55,7 @@ void IndexQuery::start() {
   ask_next_term();
 }
 
-// A term with many documents has them in all ranges anyway.
+// Looks up which ranges have documents with the next term. For a frequent term, all ranges are asked anyway.
 void IndexQuery::ask_next_term() {
   if (terms_.empty()) return ask_ranges();
   const uint32_t index = plan_.question->index().id;
@@ -104,7 +106,7 @@ void IndexQuery::ask_ranges() {
 
 void IndexQuery::ask(const CommandSpec& spec,
                      std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
-  RangeBroadcast all = question_for(spec, call_);
+  RangeBroadcast all = broadcast_for(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
     error.empty() ? self->make_reply() : self->end(error);
@@ -120,7 +122,7 @@ RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string
           [this, from, to](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t keys = 0;
-            std::string error = take(reply, next, keys);
+            std::string error = add_page(reply, next, keys);
             if (error.empty() && next <= from) error = kUnreadableIndexPage;
             return error.empty() ? page(next, to) : RangeBroadcast::Part{.error = std::move(error)};
           }};
@@ -135,13 +137,13 @@ RangeBroadcast::Part IndexQuery::page(const Keys& keys, size_t first, size_t end
           [this, keys, first, end](std::string_view reply) -> RangeBroadcast::Part {
             std::string next;
             uint64_t done = 0;
-            std::string error = take(reply, next, done);
+            std::string error = add_page(reply, next, done);
             if (error.empty() && done == 0) error = kUnreadableIndexPage;
             return error.empty() ? page(keys, first + done, end) : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 
-std::string IndexQuery::take(std::string_view reply, std::string& next, uint64_t& keys) {
+std::string IndexQuery::add_page(std::string_view reply, std::string& next, uint64_t& keys) {
   if (!done_) return std::string(kQueryTimedOut);
   auto page = decode_bulk<indexing::QueryPage>(reply);
   if (!page) return std::string(kUnreadableIndexPage);

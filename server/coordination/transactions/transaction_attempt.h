@@ -16,7 +16,8 @@
 
 namespace cairn::server {
 
-// After running for so long, a transaction is not retried, and an attempt stops waiting in a leader's queue for locks.
+// After running for this long, a transaction is not retried, and an attempt stops waiting in a leader's queue for
+// locks.
 inline constexpr Duration kAttemptsFor = 120 * kSecond;
 
 // The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
@@ -47,7 +48,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     kDone,
     kAgain,      // A lock was not to be had, or was lost.
     kCollision,  // A key that was discovered only while the commands ran was held by another transaction or command.
-    kLists,      // A script lists the keys of a range that is not locked wholly.
+    kLists,      // A script lists the keys of a range that is not locked as a whole.
     kWrites,     // The commands want to write, but the attempt has only shared locks.
     kApart,      // The transactions that this attempt has batched together have to run one by one.
     kFailed,     // Nothing was changed, and error() has the reply.
@@ -61,14 +62,14 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
                      std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
 
-  void start(KeyNames further_keys);  // The attempt locks `further_keys` beside the keys that its commands name.
+  void start(KeyNames further_keys);  // The attempt locks `further_keys` besides the keys that its commands name.
   void tick();                        // Renews the locks, and enforces the time limits.
   void abandon();                     // The node stops: cancels the evaluation, and tells the owner nothing more.
 
   // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
-  // other end, a cancelled run may still go on in the background.
+  // other end, a cancelled run may still continue in the background.
   TransactionEvaluator& evaluation();
-  // After the attempt has ended, returns the keys that the next attempt should lock beside those that the commands
+  // After the attempt has ended, returns the keys that the next attempt should lock besides those that the commands
   // name: the ones given to start(), and the ones discovered while the commands ran.
   KeyNames take_further_keys() { return std::move(further_keys_); }
   size_t listed_ranges() const;                        // The number of ranges whose keys a script has listed.
@@ -100,41 +101,41 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   };
 
   void want_first_keys();
-  void gather();
+  void lock_and_fetch_missing();
   bool ends_at_limit();
-  void place(Key& key);
-  bool place_listing();
-  size_t try_share(size_t share);
+  void assign_to_range(Key& key);
+  bool assign_listing_to_range();
+  size_t try_lock_range(size_t share);
   void ask_rows(size_t share, const CommandSpec& spec, size_t key_count);
   void take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
   bool begin_run();
   void evaluate();
   void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
-  void take_any_range();
-  void evaluated(TransactionEvaluator::Result result);
-  void confirm();
+  void lock_dummy_key();
+  void on_evaluated(TransactionEvaluator::Result result);
+  void release_and_confirm_locks();
   void prepare();
   void decide();
-  void decided(std::string_view reply);
+  void on_decision_reply(std::string_view reply);
   void commit();
-  size_t release_share(size_t share);
-  size_t prepare_share(size_t share);
+  size_t release_range(size_t share);
+  size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
   std::vector<std::string> step_words();
   // Returns one key of each range except the one that stores the commit decision.
   std::vector<std::string> others() const;
   void renew();
 
-  // Begins a round of parallel requests, which are sent between this call and answered(). `next` runs when all of them
-  // are answered, unless one has failed.
+  // Begins a round of parallel requests, which are sent between this call and count_reply(). `next` runs when all of
+  // them are answered, unless one has failed.
   void begin_round(Next next);
-  // Sends a request to each range of the transaction, and calls answered().
-  void send_to_shares(Send send, size_t first = 0);
-  void answered();
-  void go_on_later(Next next);
+  // Sends a request to each range of the transaction, and calls count_reply().
+  void send_to_ranges(Send send, size_t first = 0);
+  void count_reply();
+  void continue_later(Next next);
   ReplyDone expect_done();
-  void note_trouble(std::string_view reply);
-  void let_go();
+  void record_failure(std::string_view reply);
+  void release_locks();
   void end(End how, std::string_view error = {});
   void free_rows();
 
@@ -146,7 +147,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // A background thread is using `evaluation_`. Meanwhile only its cancel() and time_passed() may be called.
   bool lent_ = false;
   Owner owner_;
-  // One iteration of the event loop deals with about so many keys. Then other clients are served.
+  // One iteration of the event loop deals with about this many keys. Then other clients are served.
   const size_t keys_in_turn_max_;
   size_t keys_in_turn_ = 0;
   KeyNames further_keys_;
@@ -163,7 +164,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // When a script first ran in the background, or in a run that may wait for rows. Each wait for a thread moves it on.
   Instant script_began_ = kNever;
   bool awaits_thread_ = false;
-  Instant run_began_ = kNever;  // When the present run in the background began.
+  Instant run_began_ = kNever;  // When the current run in the background began.
   bool was_in_background_ = false;
   uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
   size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.

@@ -1,21 +1,23 @@
-// When replicas compare their rows, and when one is filled. anti_entropy_session.cc has one comparison.
+// Schedules the comparisons between replicas, and decides when a new replica has all data (is filled). The comparison
+// itself is in anti_entropy_session.cc.
 #include "server/ranges/convergent/anti_entropy.h"
 
 #include <algorithm>
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
 using consensus::ReplicaSet;
 
 constexpr size_t kSessionsMax = 4;
-constexpr Duration kSecondLook = 2 * kSecond;  // a write that was on its way has arrived by then
+// A difference is checked again after this time, by which a write in flight has arrived.
+constexpr Duration kSecondLook = 2 * kSecond;
 constexpr Duration kQuietLook = 10 * kSecond;
 constexpr Duration kFillRoundPause = 100 * kMillisecond;
-constexpr Duration kWaitsForAll = 10 * kSecond;  // that answer, where a majority of the replicas is enough
+// A new replica waits this long for all others, even if a majority would be enough.
+constexpr Duration kWaitsForAll = 10 * kSecond;
 }  // namespace
 
 bool AntiEntropy::has_copied(RangeId range, uint64_t epoch) const {
@@ -52,11 +54,11 @@ void AntiEntropy::tick() {
   std::ranges::rotate(ids, std::ranges::upper_bound(ids, attended_));
   for (const RangeId id : ids) {
     ConvergentRange* range = ranges_.find(id);
-    if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) attend(*range);
+    if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) start_due_comparison(*range);
   }
 }
 
-void AntiEntropy::attend(ConvergentRange& range) {
+void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   Known& known = known_[range.id];
   if (known.actor != range.copy->actor() || known.epoch != range.replicas.epoch) {
     known.actor = range.copy->actor();
@@ -67,8 +69,8 @@ void AntiEntropy::attend(ConvergentRange& range) {
   }
   const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
   const bool fills = copies || !range.copy->filled();
-  if (fills && has_fetched_enough(range, known)) return conclude(range, known);
-  // One after another: the second replica then differs in few leaves.
+  if (fills && has_fetched_enough(range, known)) return finish_filling(range, known);
+  // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
   for (const NodeId node : range.replicas.present) {
@@ -104,12 +106,12 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
         });
 }
 
-// Every majority of the present replicas must meet those that it has fetched from. Where a minority takes writes
-// too, it needs them all.
+// A new replica has all acknowledged writes once its sources overlap every majority of the current replicas. If the
+// keyspace accepts writes on a minority, it has to fetch from all of them.
 bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& known) const {
   if (CAIRN_PLANTED("filled-at-once")) return true;
   const ReplicaSet& replicas = range.replicas;
-  if (replicas.moving() && 2 * range.copy->replica().shape().serial < replicas.epoch) return false;
+  if (replicas.moving() && 2 * range.copy->descriptor_serial() < replicas.epoch) return false;
   size_t filled = 0;
   bool all = true, all_reached = true;
   for (const NodeId node : replicas.present) {
@@ -118,7 +120,7 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
       filled += range.copy->filled() ? 1 : 0;
     } else if (fetched != known.fetched.end()) {
       filled += fetched->second ? 1 : 0;
-    } else if (exchange_.reaches(node) || !ranges_.is_written_off(range, node)) {
+    } else if (exchange_.reaches(node) || !ranges_.is_considered_lost(range, node)) {
       all = false;
       all_reached = all_reached && !exchange_.reaches(node);
     }
@@ -127,7 +129,7 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 
-void AntiEntropy::conclude(ConvergentRange& range, Known& known) {
+void AntiEntropy::finish_filling(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
   if (!range.copy->filled()) {
     loop_.note(LogLevel::kInfo, range.id, "the replica has received all data");

@@ -10,9 +10,7 @@ namespace cairn::server {
 
 void ConvergentFlush::start() {
   // At the level LOCAL, a node of another site than the client's would refuse each deletion.
-  const ReplyTarget& target = command_.target();
-  const bool is_foreign =
-      target.consistency == Consistency::kLocal && target.node.value != 0 && ranges_.in_other_site(range_, target.node);
+  const bool is_foreign = ranges_.is_local_to_other_site(command_.target());
   if (const ConvergentRange* here = ranges_.find(range_); here == nullptr || !here->coordinates() || is_foreign) {
     std::vector<std::string_view> argv;
     return host_.redispatch(command_.call(argv), range_);
@@ -59,7 +57,8 @@ void ConvergentFlush::delete_page(const KeyRows& rows, std::string next) {
   all->end(true);
 }
 
-// The deletions of a restore travel as its other writes do, so the coordinator checks their fence.
+// A restore's deletions are wrapped like its other writes, so that the coordinator checks that the restore still owns
+// the keyspace.
 void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
   const CommandSpec& spec = *find_command("DEL");
   const std::array<std::string_view, 2> deletion{spec.name, key};
@@ -72,7 +71,7 @@ void ConvergentFlush::delete_key(std::string_view key, ReplyDone done) {
   coordinator_.start({&carrier, fenced, {}, 2, command_.target()}, range_, std::move(done));
 }
 
-// A move lets some steps fail. To begin again does no harm.
+// Steps may fail while the range moves. The flush is idempotent, so it starts again until its deadline.
 void ConvergentFlush::end(bool ok) {
   constexpr Duration kPause = 20 * kMillisecond;
   if (!ok && loop_.now() < deadline_)

@@ -27,7 +27,7 @@ constexpr std::string_view kSessionEnded =
     "TRYAGAIN the replica that has served this session is gone, so its guarantees begin anew; the command was not "
     "applied";
 
-// They look at one replica.
+// Whether the command is answered by a single replica, without a quorum.
 bool is_for_one_replica(const CommandSpec& spec) {
   return spec.evaluate == nullptr || (spec.flags & kForOneReplica) != 0;
 }
@@ -48,7 +48,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   void serve(const Note& request, const Source& source) {
     if (request.kind >= Note::Kind::kBury) return purge.serve(request, source);
     ConvergentRange* range = ranges.find(request.range);
-    // A replica that does not know the newest order may not know that it has left.
+    // Refuse if the two nodes know different memberships, because one of the replicas may have been removed without
+    // knowing it.
     if (range == nullptr || source.epoch / 2 != range->replicas.epoch / 2)
       return exchange.answer(source, request.id, {});
     if (request.kind == Note::Kind::kHint) return hints.store(*range, request, source);
@@ -63,7 +64,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     const auto vouches = std::make_shared<bool>(false);
     const auto admits = [this, id = range.id, source, vouches] {
       const ConvergentRange& now = *ranges.find(id);
-      *vouches = now.has_sites() || is_witness(now, source);
+      *vouches = now.has_sites() || counts_for_quorum(now, source);
       return now.admits(source);
     };
     const auto done = [this, source, vouches, id = request.id](const ConvergentReplica::Merged& merged) {
@@ -78,16 +79,16 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
                        .trace = request.trace});
   }
 
-  // False: it may lack writes that it has confirmed. During a move a new replica counts before it is filled, because
-  // the origin has a quorum of the old ones too.
-  bool is_witness(const ConvergentRange& range, const Source& source) const {
+  // Whether this replica counts for a quorum. It does not if it may have lost acknowledged writes. During a move a new
+  // replica counts before it is filled, because the coordinator needs a quorum of the old ones too.
+  bool counts_for_quorum(const ConvergentRange& range, const Source& source) const {
     const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
                        !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
     return joins || range.copy->filled();
   }
 
   void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
-    if (!is_witness(range, source)) return exchange.answer(source, request.id, {});
+    if (!counts_for_quorum(range, source)) return exchange.answer(source, request.id, {});
     const auto found = std::make_shared<std::pair<Note, std::string>>();
     range.copy->look(
         request.key,
@@ -103,8 +104,9 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
         request.trace);
   }
 
-  // Only while others are there to fill it: until then it is the best that is left.
-  void renew_if_damaged(RangeId id) {
+  // Replaces a corrupt replica with an empty one, but only while other replicas can fill it. Otherwise its data is the
+  // best that is left.
+  void replace_if_corrupt(RangeId id) {
     const ConvergentRange* range = ranges.find(id);
     const Replica& replica = range->copy->replica();
     if ((!replica.core().suspect() && !replica.core().damaged()) || !node_.directory_loaded) return;
@@ -128,7 +130,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   AntiEntropy anti_entropy{*this, exchange, ranges, metrics};
   TombstonePurge purge{*this, exchange, ranges, hints, metrics};
   Handover handover{*this, host, exchange, ranges, hints, anti_entropy};
-  // The actor that has run all commands of a connection with the consistency SESSION; 0: they use quorums.
+  // For each connection and range under the consistency SESSION: the replica incarnation (actor) that has run all its
+  // commands. 0: they use quorums instead.
   std::map<std::pair<uint64_t, RangeId>, uint64_t> sessions;
 };
 
@@ -237,7 +240,7 @@ void ConvergentRanges::tick(Instant now) {
   p.coordinator.tick(now);
   for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
     p.ranges.copy_of(id)->tick();
-    p.renew_if_damaged(id);
+    p.replace_if_corrupt(id);
   }
   p.hints.tick();
   p.anti_entropy.tick();

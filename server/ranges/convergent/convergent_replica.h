@@ -45,13 +45,15 @@ class ConvergentReplica : DataPlanePart {
   void end();  // Fails the large changes that wait. Call it after Replica::abandon().
 
   Replica& replica() const { return replica_; }
+  KeyspaceId keyspace() const;
+  uint64_t descriptor_serial() const;  // The serial number of the range descriptor that this replica has applied.
   uint64_t actor() const { return actor_; }
   bool open() const;  // Whether the replica accepts reads and writes of its rows.
-  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or damaged one is not.
+  // Whether the replica is complete: it has every write for whose quorum it was counted. A new or corrupt one is not.
   bool filled() const { return open() && control_ && control_->filled; }
   // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
   bool surveyed() const { return open() && control_ && surveyed_; }
-  bool about_to_begin() const;  // The replica was created with its range, and will be ready for commands in a moment.
+  bool is_starting() const;  // The replica was created with its range, and will be ready for commands in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 

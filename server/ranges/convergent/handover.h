@@ -25,7 +25,7 @@ class Handover : DataPlanePart {
         host_(host),
         exchange_(exchange),
         ranges_(ranges),
-        hints_(hints),
+        handoff_(hints),
         anti_entropy_(anti_entropy) {}
 
   // Whether the local replica, which has left its range, must not be destroyed yet. It starts the handover if
@@ -50,14 +50,14 @@ class Handover : DataPlanePart {
 
   void clear_debts(ConvergentRange& range);
   static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
-  void walk_on(ConvergentRange& range, uint64_t since_ms);
+  void hand_over_next_page(ConvergentRange& range, uint64_t since_ms);
   void compare(const PagePointer& page, const std::string& key, const std::string& row);
   void send(const PagePointer& page, const std::string& key, const std::string& row);
 
   ConvergentHost& host_;
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;
-  const HintedHandoff& hints_;
+  const HintedHandoff& handoff_;
   const AntiEntropy& anti_entropy_;
   std::map<RangeId, std::shared_ptr<Walk>> walks_;  // One walk for each replica that still hands its writes over.
 };

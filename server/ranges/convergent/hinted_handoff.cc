@@ -7,12 +7,12 @@
 #include "base/plant.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/ranges/convergent/values/versioned_row.h"
-#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kNotedBytesMax = 64U << 20;   // of a node; anti-entropy finds the other keys
-constexpr uint64_t kStoredBytesMax = 64U << 20;  // for one range, in one replica
+// The limit for a node's hints in memory. Beyond it, anti-entropy repairs the missed writes.
+constexpr uint64_t kNotedBytesMax = 64U << 20;
+constexpr uint64_t kStoredBytesMax = 64U << 20;  // The limit for the hints that one replica stores for another range.
 constexpr uint64_t kNoteOverhead = 80;
 constexpr size_t kHintsAtOnce = 256, kDebtorsAtOnce = 4;
 constexpr Duration kHintPause = 250 * kMillisecond;
@@ -39,7 +39,7 @@ void HintedHandoff::tick() {
     const ConvergentRange* range = ranges_.find(debtor.first);
     if (range != nullptr && range->copy && !range->retired &&
         consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
-        !ranges_.is_written_off(*range, debtor.second)) {
+        !ranges_.is_considered_lost(*range, debtor.second)) {
       if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
@@ -59,7 +59,7 @@ void HintedHandoff::tick() {
       if (copy.surveyed()) stored.emplace_back(holder, range);
     }
   }
-  for (const auto& [holder, range] : stored) hand_on(holder, range);
+  for (const auto& [holder, range] : stored) deliver_stored_hints(holder, range);
 }
 
 void HintedHandoff::send(const Debtor& debtor) {
@@ -101,14 +101,15 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
     if (ok) ranges_.record(id, {kind, node});
     all->end(ok);
   };
-  const auto state = std::make_shared<std::pair<bool, bool>>();  // it was sent; there is nothing to send
+  // First: the hint was sent. Second: there is nothing to send.
+  const auto state = std::make_shared<std::pair<bool, bool>>();
   range->copy->look(
       key,
       [this, range, debtor, key, end, state](std::string_view row) {
         const uint64_t epoch = range->replicas.epoch;
         const Note request{Note::Kind::kMerge, range->id, epoch, exchange_.source(epoch).mark.sequence, 0, key, row};
         state->second = row.empty();
-        // The rows of a replica that has left may be older than a purge.
+        // A removed replica sends no hints, because its rows could resurrect keys whose tombstones were purged.
         state->first =
             !row.empty() && !range->retired &&
             exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) { end(!answer.refused()); });
@@ -125,7 +126,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
   const auto holder = std::ranges::find_if(local, [&](RangeId id) {
     const ConvergentReplica& copy = *ranges_.copy_of(id);
     const auto stored = copy.hints().find(range.id);
-    return copy.surveyed() && copy.replica().keyspace() == range.keyspace &&
+    return copy.surveyed() && copy.keyspace() == range.keyspace &&
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
   });
   if (holder == local.end()) return exchange_.answer(source, request.id, {});
@@ -147,18 +148,18 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
 bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
   return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
            const ConvergentReplica& copy = *ranges_.copy_of(id);
-           return copy.replica().keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
+           return copy.keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
          });
 }
 
-// The replicas that the range has now, whoever a hint was meant for.
+// Stored hints go to the current replicas of the range, whichever replica they were meant for.
 std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.all;
-  std::erase_if(nodes, [&](NodeId node) { return ranges_.is_written_off(range, node); });
+  std::erase_if(nodes, [&](NodeId node) { return ranges_.is_considered_lost(range, node); });
   return nodes.empty() ? range.replicas.all : nodes;
 }
 
-void HintedHandoff::hand_on(RangeId holder, RangeId range) {
+void HintedHandoff::deliver_stored_hints(RangeId holder, RangeId range) {
   const ConvergentRange* target = ranges_.find(range);
   ConvergentReplica* copy = ranges_.copy_of(holder);
   const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
@@ -167,13 +168,13 @@ void HintedHandoff::hand_on(RangeId holder, RangeId range) {
   copy->page_hints(range, [this, holder, range, source = exchange_.source(target->replicas.epoch)](
                               bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
     const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
-    for (const auto& hint : hints) hand_on_row(holder, range, hint, source, all);
+    for (const auto& hint : hints) deliver_stored_hint(holder, range, hint, source, all);
     all->end(true);
   });
 }
 
-void HintedHandoff::hand_on_row(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
-                                const Source& source, const std::shared_ptr<WaitGroup>& all) {
+void HintedHandoff::deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
+                                        const Source& source, const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* target = ranges_.find(range);
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();

@@ -31,8 +31,9 @@ uint64_t line_hash(const CommandCall& command) {
   return line_hash(key_of(*command.spec, command.argv), command.target);
 }
 
-// Of the replies for the keys of one command: an error, else the array of MGET, else a sum.
-std::string joint_reply(const CommandSpec& spec, const std::vector<std::string>& replies) {
+// Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
+// sum.
+std::string combine_key_replies(const CommandSpec& spec, const std::vector<std::string>& replies) {
   const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
   if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
   std::string text;
@@ -96,7 +97,7 @@ void QuorumCoordinator::start_each_key(const CommandCall& command, RangeId range
   const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
   const auto all =
       std::make_shared<WaitGroup>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
-        host_.deliver(target, joint_reply(*spec, *replies));
+        host_.deliver(target, combine_key_replies(*spec, *replies));
       });
   for (size_t i = 0; i < replies->size(); ++i) {
     const std::array argv{command.argv[0], command.argv[i + 1]};
@@ -118,16 +119,16 @@ bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Ca
   const consensus::Quorum quorum = ranges_.quorum(range, call.level(), false);
   if (!writes || quorum.met_by(reached)) return true;
   consensus::Quorum::Nodes helped = reached;
-  size_t stand_ins = sloppy ? ranges_.stand_ins(range).size() : 0;
-  for (consensus::Quorum::Nodes bit = 1; stand_ins > 0 && !quorum.met_by(helped); bit <<= 1) {
+  size_t hint_holders = sloppy ? ranges_.hint_holders(range).size() : 0;
+  for (consensus::Quorum::Nodes bit = 1; hint_holders > 0 && !quorum.met_by(helped); bit <<= 1) {
     if (!quorum.is_helped_by(helped, bit)) continue;
     helped |= bit;
-    --stand_ins;
+    --hint_holders;
   }
   return quorum.met_by(helped);
 }
 
-bool QuorumCoordinator::is_met(const ConvergentRange& range, const Call& call) const {
+bool QuorumCoordinator::has_quorum(const ConvergentRange& range, const Call& call) const {
   consensus::Quorum::Nodes nodes = 0;
   for (const NodeId node : call.answered) nodes |= bit_of(range.replicas, node);
   const bool reading = call.phase == Call::Phase::kReading;
@@ -155,21 +156,19 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) return hand_over(call);
-  if (call->level() == Consistency::kLocal && target.node.value != 0 &&
-      !ranges_.same_site(target.node, exchange_.self()))
-    return finish(call, kOtherSite);
+  if (ranges_.is_local_to_other_site(target)) return finish(call, kOtherSite);
   if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
     return give_up(call, kTooFewReplicas);
   const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
-    // The site has lost its quorum since the command came, and new commands go to another site already. A call
-    // behind this one may need another quorum and run here, so this one must not leave the line before it has run.
+    // This site has lost its quorum, so another site has to coordinate. If calls are queued behind this one, it keeps
+    // its position until it is answered, because they may need a smaller quorum and would overtake it here.
     const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
     if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
         call->level() == Consistency::kDefault)
       return call->next ? pass_on(call) : hand_over(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
-    return again_later(call, &QuorumCoordinator::begin);
+    return retry_later(call, &QuorumCoordinator::begin);
   }
   trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
@@ -178,17 +177,18 @@ void QuorumCoordinator::begin(const CallPointer& call) {
 }
 
 void QuorumCoordinator::hand_over(const CallPointer& call) {
-  // A part that is passed on would overtake a call that is sent back.
+  // If part of a multi-key command is queued behind this call, forward both the same way. Otherwise the part would
+  // overtake it.
   const bool part_follows = lines_.at(call->line)->parts != call->parts;
   if (call->done || call->wrote || part_follows) return pass_on(call);
   std::vector<std::string_view> argv;
   call->phase = Call::Phase::kOver;
   host_.redispatch(call->command.call(argv), call->range);
-  leave_line(call);
+  dequeue(call);
 }
 
-// Another node has to coordinate. The router cannot run the whole command again, because a part of it is done: other
-// keys, or the first stamp of a blind write. The call keeps its place in the line meanwhile.
+// Forwards the call to another coordinator, while it keeps its position in the queue. The router cannot simply run the
+// command again, because it is partly done: for other keys, or under its first timestamp.
 void QuorumCoordinator::pass_on(const CallPointer& call) {
   call->begin(Call::Phase::kPassedOn);
   const bool had_written = call->wrote;
@@ -198,13 +198,13 @@ void QuorumCoordinator::pass_on(const CallPointer& call) {
   host_.pass_on(call->command.call(argv), call->range,
                 [this, call, had_written, round = call->round](std::string_view reply) {
                   if (call->round != round) return;
-                  // The calls behind this one wait in a line that moves.
+                  // The queue is making progress, so the calls behind this one get a new deadline.
                   if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
                   finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
                 });
 }
 
-void QuorumCoordinator::again_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
+void QuorumCoordinator::retry_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
   loop_.run_after(kCallPause, [this, call, step, round = ++call->round] {
     if (call->round == round) (this->*step)(call);
   });
@@ -222,25 +222,26 @@ void QuorumCoordinator::give_up(const CallPointer& call, std::string_view refusa
 void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) {
   CAIRN_ASSERT_MSG(call->phase != Call::Phase::kOver, "a call is answered once");
   call->begin(Call::Phase::kOver);
-  // Waiting behind calls that get their quorums is no sign of a fault.
+  // After a success, extend the deadline for the calls behind this one. A queue that makes progress is no failure.
   if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
     call->deadline = loop_.now() + node_.options.wait_for_leader;
     if (call->admitted) large_deadline_ = call->deadline;
   }
   call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
-  leave_line(call);
+  dequeue(call);
 }
 
-// Thousands may wait in one line: they begin one after another, never one inside another.
-void QuorumCoordinator::leave_line(const CallPointer& call) {
+// Removes the call from its key's queue. The next calls start in a loop, because recursion over thousands would
+// overflow the stack.
+void QuorumCoordinator::dequeue(const CallPointer& call) {
   CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
   bytes_ -= call->command.size();
   for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
-  // A slow replica keeps the call alive, for its hint.
+  // Free the large fields now. The call itself lives until the slowest replica answers or gets a hint.
   call->command.reset();
   call->row = {};
   call->others = {};
-  leave_large(*call);
+  release_large_budget(*call);
   if (!call->next) return void(lines_.erase(call->line));
   call->next->deadline = std::max(call->next->deadline, call->deadline);
   first_in_line_.push_back(std::move(call->next));

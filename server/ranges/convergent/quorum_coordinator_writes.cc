@@ -41,18 +41,19 @@ bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range)
          std::ranges::all_of(call.others, [&](const auto& other) { return range.admits(other.first); });
 }
 
-// A large call changes nothing here, and begins again.
+// Applies the command to the local row `own`. A call that turns out to be large changes nothing here, and restarts in
+// the background.
 std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std::string_view own) {
   const ConvergentRange& range = *ranges_.find(call->range);
   if (!may_edit(*call, range)) return std::nullopt;
   if (!is_large(*call, range, own))
-    return take_run(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
+    return apply_result(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
   if (admit_large(call)) begin_soon(call);
   return std::nullopt;
 }
 
-// The others get the row at once: their disks work while ours does.
-std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, std::string_view own, KeyRun run) {
+// Sends the new row to the other replicas at once, so that their disk writes overlap with the local one.
+std::optional<std::string> QuorumCoordinator::apply_result(const CallPointer& call, std::string_view own, KeyRun run) {
   ConvergentRange& range = *ranges_.find(call->range);
   call->reply = std::move(run.reply);
   call->evaluated = true;
@@ -67,11 +68,11 @@ std::optional<std::string> QuorumCoordinator::take_run(const CallPointer& call, 
       trace(*call, {EventKind::kReadRepair, source.node});
     }
   }
-  if (call->wrote || repairs) spread(call, range, run.next ? *run.next : own);
+  if (call->wrote || repairs) replicate(call, range, run.next ? *run.next : own);
   return std::move(run.next);
 }
 
-void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, std::string_view row) {
+void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& range, std::string_view row) {
   const uint64_t epoch = range.replicas.epoch;
   Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
                call->writer,       call->key, row};
@@ -85,41 +86,43 @@ void QuorumCoordinator::spread(const CallPointer& call, ConvergentRange& range, 
   if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
   consensus::Quorum::Nodes helped = ranges_.reached(range);
   if (quorum.met_by(helped)) return;
-  std::vector<NodeId> stand_ins = ranges_.stand_ins(range);
+  std::vector<NodeId> hint_holders = ranges_.hint_holders(range);
   request.kind = Note::Kind::kHint;
   for (const NodeId node : range.replicas.all) {
-    if (stand_ins.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
+    if (hint_holders.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
     helped |= bit_of(range.replicas, node);
-    send_to(call, stand_ins.back(), node, request);
-    stand_ins.pop_back();
+    send_to(call, hint_holders.back(), node, request);
+    hint_holders.pop_back();
   }
 }
 
 void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
   const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
-    if (answer.refused()) owe(*call, replica);
+    if (answer.refused()) record_missed_write(*call, replica);
     if (call->round != round) return;
     --call->outstanding;
-    // A blind write learns of newer stamps from its quorum. A replica that is not filled may have lost them.
+    // A write that has not read first relies on its quorum to report newer timestamps. A replica that is still being
+    // filled may lack them, so it does not count.
     const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
     const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
                           is_blind(*call->command.spec(), range->chosen->siblings);
     if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
     call->newer = std::max(call->newer, answer.number);
-    judge_write(call);
+    check_write_quorum(call);
   };
   if (exchange_.ask(receiver, request, answered)) {
     ++call->outstanding;
   } else {
-    owe(*call, replica);
+    record_missed_write(*call, replica);
   }
 }
 
-// The writes of others that came here while that replica was silent may be missing there too.
-void QuorumCoordinator::owe(const Call& call, NodeId replica) {
+// Records that a replica has missed this write. The debt dates from when it fell silent, because it may also lack the
+// writes of other coordinators since then.
+void QuorumCoordinator::record_missed_write(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
     copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
-  hints_.note(call.range, replica, call.key);
+  handoff_.note(call.range, replica, call.key);
   trace(call, {EventKind::kHintNoted, replica});
 }
 
@@ -129,22 +132,22 @@ void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::
   if (!call->evaluated) {
     const bool passes =
         error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
-    if (passes) return again_later(call, &QuorumCoordinator::begin);
-    // A read is answered although the disk here takes no repair.
+    if (passes) return retry_later(call, &QuorumCoordinator::begin);
+    // A read is still answered if the local disk refuses its repair.
     const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
     return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
   }
   if (error.empty()) call->answered.push_back(exchange_.self());
-  judge_write(call);
+  check_write_quorum(call);
 }
 
-// A blind write that meets a newer stamp is stamped anew, once. Two write quorums meet, so it then lies behind every
-// write that was answered before it began, whatever the clocks say.
-void QuorumCoordinator::judge_write(const CallPointer& call) {
+// A write that has not read first is repeated once with a higher timestamp if a replica has a newer one. Write quorums
+// overlap, so it then wins over every write acknowledged before it began, regardless of clock skew.
+void QuorumCoordinator::check_write_quorum(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
-  if (range == nullptr || !is_met(*range, *call)) {
+  if (range == nullptr || !has_quorum(*range, *call)) {
     if (call->outstanding > 0) return;
-    return call->wrote ? again_later(call, &QuorumCoordinator::spread_again) : finish(call, call->reply);
+    return call->wrote ? retry_later(call, &QuorumCoordinator::replicate_again) : finish(call, call->reply);
   }
   trace_quorum(*call, "write");
   const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
@@ -154,8 +157,8 @@ void QuorumCoordinator::judge_write(const CallPointer& call) {
   begin(call);
 }
 
-// The row as it is now holds the write, unless its actor has ended.
-void QuorumCoordinator::spread_again(const CallPointer& call) {
+// Sends the current local row again. It includes the write, unless the replica has restarted since.
+void QuorumCoordinator::replicate_again(const CallPointer& call) {
   ConvergentRange* range = ranges_.find(call->range);
   if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
   call->begin(Call::Phase::kWriting);
@@ -164,9 +167,10 @@ void QuorumCoordinator::spread_again(const CallPointer& call) {
       call->key,
       [this, call, range, round = call->round](std::string_view row) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
-        // A newer stamp may have come here meanwhile. The others would not name it, because they are sent it.
+        // The local row may have received a newer timestamp meanwhile. The others would not report that as newer,
+        // because they get it with this row.
         call->newer = std::max(call->newer, newest_time_of(row));
-        spread(call, *range, row);
+        replicate(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {
         on_stored(call, round, call->asked.empty() ? "-" : error);

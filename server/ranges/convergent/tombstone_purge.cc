@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kLeavesASweep = 1024;
-constexpr Duration kSweepPause = 500 * kMillisecond;  // after a walk over all ranges
+constexpr Duration kSweepPause = 500 * kMillisecond;  // The pause after a pass over all ranges.
 }  // namespace
 
 bool TombstonePurge::is_dead(std::string_view row) const {
@@ -24,7 +24,7 @@ std::vector<NodeId> TombstonePurge::nodes_for(const ConvergentRange& range, Note
   if (round != Note::Kind::kFence) return nodes;
   nodes.clear();
   for (const NodeId id : exchange_.nodes()) {
-    if (range.chosen && range.chosen->sloppy && !ranges_.is_written_off(range, id)) nodes.push_back(id);
+    if (range.chosen && range.chosen->sloppy && !ranges_.is_considered_lost(range, id)) nodes.push_back(id);
   }
   return nodes;
 }
@@ -79,7 +79,7 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
   if (range == nullptr || range->replicas.epoch != sweep->source.epoch) return end(sweep, false);
   const auto all = std::make_shared<WaitGroup>([this, sweep, round](bool ok) {
     if (!ok || round == Note::Kind::kPurge) return end(sweep, ok);
-    round == Note::Kind::kBury ? buried(sweep) : run_round(sweep, Note::Kind::kPurge);
+    round == Note::Kind::kBury ? on_tombstones_merged(sweep) : run_round(sweep, Note::Kind::kPurge);
   });
   const auto answered = [sweep, all](bool ok, std::string_view differing, const Source& source) {
     if (ok) sweep->marks[source.node] = source.mark;
@@ -104,9 +104,9 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
   all->end(true);
 }
 
-// A replica that has purged a row writes as if the key had never been. Where that write meets the row, it must find
-// nothing in it: neither an expiry that takes it, nor values that it frees of their expiry.
-void TombstonePurge::buried(const SweepPointer& sweep) {
+// After a purge, a replica writes as if the key had never existed. So the rows that remain elsewhere must be plain
+// tombstones first. An old expiry would delete the new write, and old values could lose their expiry and reappear.
+void TombstonePurge::on_tombstones_merged(const SweepPointer& sweep) {
   ConvergentReplica* copy = ranges_.copy_of(sweep->range);
   if (copy == nullptr) return end(sweep, false);
   std::erase_if(sweep->rows, [&](const auto& row) {
@@ -127,7 +127,7 @@ void TombstonePurge::buried(const SweepPointer& sweep) {
   run_round(sweep, emptied ? Note::Kind::kBury : Note::Kind::kFence);
 }
 
-// It rests as long as it has worked.
+// Pauses as long as the page has taken, so that purging uses at most half of the time.
 void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
   CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
   const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
@@ -154,14 +154,14 @@ void TombstonePurge::carry_out(const Note& request, const Source& source, Served
   auto rows = decode_key_rows(request.body);
   if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false, {});
   for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
-  if (request.kind == Note::Kind::kFence) return done(hints_.certainly_none_stored(*range), {});
+  if (request.kind == Note::Kind::kFence) return done(handoff_.certainly_none_stored(*range), {});
   if (!range->coordinates()) return done(false, {});
-  request.kind == Note::Kind::kBury ? bury(*range, std::move(*rows), source, std::move(done))
+  request.kind == Note::Kind::kBury ? merge_tombstones(*range, std::move(*rows), source, std::move(done))
                                     : remove(*range, std::move(*rows), std::move(done));
 }
 
-// One clock that runs ahead removes no key.
-void TombstonePurge::bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
+// Every replica checks by its own clock that the rows have expired, so one fast clock cannot delete a key.
+void TombstonePurge::merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
   if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
   merge_all(range, std::move(rows), source,
             [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });

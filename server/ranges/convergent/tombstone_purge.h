@@ -20,7 +20,7 @@ class TombstonePurge : DataPlanePart {
  public:
   TombstonePurge(const DataPlanePart& part, PeerExchange& exchange, ConvergentRangeTable& ranges, HintedHandoff& hints,
                  ConvergentMetrics& metrics)
-      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), hints_(hints), metrics_(metrics) {}
+      : DataPlanePart(part), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
   void tick();
   void serve(const Note& request, const Source& source);
@@ -44,16 +44,16 @@ class TombstonePurge : DataPlanePart {
   std::vector<NodeId> nodes_for(const ConvergentRange& range, Note::Kind round) const;
   void read_page(const SweepPointer& sweep);
   void run_round(const SweepPointer& sweep, Note::Kind round);
-  void buried(const SweepPointer& sweep);
+  void on_tombstones_merged(const SweepPointer& sweep);
   void end(const SweepPointer& sweep, bool ok);
   void carry_out(const Note& request, const Source& source, Served done);
-  void bury(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
+  void merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
   void remove(ConvergentRange& range, KeyRows rows, Served done);
   bool is_dead(std::string_view row) const;
 
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;
-  HintedHandoff& hints_;
+  HintedHandoff& handoff_;
   ConvergentMetrics& metrics_;
   Instant next_at_ = 0;
   RangeId range_;  // The next sweep begins in this range, at `leaf_`.

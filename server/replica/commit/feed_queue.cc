@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/commands/rows/row_class.h"
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/evaluation/pending_effects.h"
 #include "sharding/slot.h"
@@ -12,28 +11,25 @@
 
 namespace cairn::server {
 namespace {
-// The state has a copy behind all keys. A split leaves one copy to each half, and a merge keeps one of each parent.
+// The feed's state is stored twice, and this second row sorts after all keys. So a split leaves one row to each half,
+// and a merge keeps one from each parent.
 constexpr std::string_view kLastStateRow = "\xff\xff\xff\xff\007feed";
 // The second format is written from kFeedGapsLevel on. It also has flags, and the sizes of inherited queues.
 constexpr char kFirstStateFormat = 'S', kStateFormat = 'T';
 constexpr uint8_t kWasWeak = 1;                // The leader has answered writes before their commit.
-constexpr uint8_t kHandedOver = 2;             // It has stopped doing so, to transfer its leadership.
+constexpr uint8_t kHandedOver = 2;             // The leader has stopped taking writes, to transfer its leadership.
 constexpr size_t kQueueRowBytes = 16U << 10U;  // A fuller row takes no further event.
 constexpr size_t kQueueRowOverhead = 64;
-constexpr size_t kEntryWithEventsMax = 72U << 20U;  // A frame carries so much, beside the receipts of the entry.
+// The largest entry that fits into a network frame together with its write receipts.
+constexpr size_t kEntryWithEventsMax = 72U << 20U;
 constexpr unsigned kRowOfEntryBits = 16;
-constexpr uint64_t kSavedShare = 64, kWarningShare = 4;  // Both are shares of the queue's limit.
-// Writes wait when the ranges of a keyspace have the first share of that limit together, which is 4 MiB. So the stream
-// can take all that waits in a short time. A range is always allowed the second share, or its batches would be small.
+// The queue's size is saved when it has changed by 1/64 of its limit. At 1/4 of the limit, the feed counts as lagging.
+constexpr uint64_t kSavedShare = 64, kWarningShare = 4;
+// Writes wait when the backlogs of a keyspace's ranges add up to 1/16 of the limit (4 MiB by default), so the stream
+// can catch up quickly. Each range is allowed at least 1/512, or its batches would be too small.
 constexpr uint64_t kPacedShare = 16, kLeastPacedShare = 512;
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
-constexpr Duration kRecheckAfter = kSecond;
-constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
-constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
-constexpr size_t kSweptAtOnce = 200;
-constexpr Duration kDueSweepPause = 5 * kMillisecond;
-constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
 }  // namespace
@@ -44,9 +40,9 @@ bool FeedQueue::is_healthy() const { return pace_.is_healthy(replica_.loop.now()
 
 bool FeedQueue::has_weak_durability() const { return is_weak(replica_.log.rule().mode); }
 
-// A transaction across ranges waits before it prepares, because after that it must be able to end. Expiry and eviction
-// ask holds_upkeep() before they make their commands.
-bool FeedQueue::may_bring_events(const CommandSpec& spec) {
+// Whether the command has to wait for a lagging feed. A transaction across ranges waits only before it prepares,
+// because afterwards it must be able to finish. Expiry and eviction check throttles_expiry_and_eviction() themselves.
+bool FeedQueue::may_produce_events(const CommandSpec& spec) {
   return (spec.flags & (kWrite | kUpkeep)) == kWrite &&
          (spec.step_kind == StepKind::kNone || spec.step_kind == StepKind::kPrepare);
 }
@@ -64,7 +60,8 @@ bool FeedQueue::is_current() const {
 void FeedQueue::follow() {
   if (is_current()) return;
   is_weak_ = has_weak_durability();
-  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);  // It saves the state.
+  // If only the durability has changed, wake the publisher, which saves that in the stored state.
+  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);
   CAIRN_ASSERT_MSG(open_rows_.empty(), "the feed changes while commands run");
   const bool is_first_look = encoded_.empty();
   const uint64_t before = feed_.id;
@@ -82,10 +79,10 @@ void FeedQueue::follow() {
     pace_.begin_waiting(replica_.loop.now());
     set_range_count(1);
   }
-  replica_.host.publish_feed(replica_.range, tends_stream());
+  replica_.host.publish_feed(replica_.range, maintains_stream());
 }
 
-bool FeedQueue::tends_stream() const {
+bool FeedQueue::maintains_stream() const {
   return (feed_.is_on() || !feed_.ended.empty()) &&
          (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
 }
@@ -132,7 +129,7 @@ void FeedQueue::seal(std::string& payload) {
     pace_.begin_waiting(replica_.loop.now());
   }
   for (const std::string& events : open_rows_) bytes_ += stored_bytes(events);
-  // Behind a healthy publisher the pace bounds the queue. It passes its limit then only by very large writes.
+  // While the publisher is healthy, nothing is dropped: throttling bounds the queue, apart from very large writes.
   const bool may_drop = CAIRN_PLANTED("feed-without-pace") || !is_healthy();
   const bool drops = (bytes_ > replica_.options.feed_queue_bytes_max && may_drop) ||
                      payload.size() + open_bytes_ > kEntryWithEventsMax;
@@ -160,7 +157,7 @@ void FeedQueue::seal(std::string& payload) {
     rows.put(row_key, value);
   }
   open_bytes_ = 0;
-  if (has_failover_gap_) replica_.feed.succession.is_unsettled = false;
+  if (has_failover_gap_) replica_.succession.is_unsettled = false;
   payload += rows.bytes();
   replica_.host.publish_feed(replica_.range, false);
 }
@@ -171,13 +168,13 @@ bool FeedQueue::prepare(bool hands_over) {
   follow();
   if (stored_ == Stored::kUnknown) load();
   if (stored_ < Stored::kOutdated) return false;
-  if (replica_.feed.succession.is_unsettled && !has_failover_gap_) settle_succession();
+  if (replica_.succession.is_unsettled && !has_failover_gap_) add_gap_if_failover();
   const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
   const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
   const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
   const auto distance = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
   const uint64_t drift = distance(bytes_, saved_bytes_) + distance(inherited_bytes_, saved_inherited_bytes_);
-  // The size matters most while the stream is broken, and steps are rare then.
+  // While publishing fails, every change of size is saved. The size matters most then, and retries are rare.
   const uint64_t drift_max = troubles_[0].error.empty() ? replica_.options.feed_queue_bytes_max / kSavedShare : 0;
   if (stored_ == Stored::kOutdated || is_erased_ || has_other_flags ||
       (drift > drift_max && replica_.admission.has_room()))
@@ -185,24 +182,24 @@ bool FeedQueue::prepare(bool hands_over) {
   return true;
 }
 
-// Under a weak durability a reader may have fetched a write that the failover has taken back, and no event would
-// correct its copy. A transfer loses nothing. But a leader that gives up asks for a successor in the same way, and one
-// whose transfer has failed goes on behind its flag. So only the request and the flag together prove a transfer.
-// The stored flag also tells of the durability, because a node that has just started may not know that yet.
-void FeedQueue::settle_succession() {
-  const bool was_transfer = replica_.feed.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
+// Decides whether a new leader adds a gap marker to the feed. Under a weak durability, a failover may undo a write that
+// a consumer has read, and no event would correct that. A planned transfer loses nothing, but only the request to take
+// over and the stored kHandedOver together prove one: a failing leader sends the same request, and a failed transfer
+// leaves the flag behind. kWasWeak is stored because a node that has just started may not know the durability yet.
+void FeedQueue::add_gap_if_failover() {
+  const bool was_transfer = replica_.succession.was_asked && (saved_flags_ & kHandedOver) != 0;
   if (!feed_.is_on() || was_transfer || (!is_weak_ && (saved_flags_ & kWasWeak) == 0)) {
-    replica_.feed.succession.is_unsettled = false;
+    replica_.succession.is_unsettled = false;
     return;
   }
-  // seal() settles it, so the gap is written again if the open batch is given up.
+  // Only seal() clears `is_unsettled`, so the gap is written again if the open batch is discarded.
   has_failover_gap_ = true;
   add({.kind = Notice::Kind::kFeedGap, .name = "failover"});
-  stored_ = Stored::kOutdated;  // The gap needs an entry.
+  stored_ = Stored::kOutdated;  // This forces a log entry, which carries the gap.
 }
 
 void FeedQueue::count_inherited() {
-  inherited_bytes_ = 0;
+  inherited_bytes_ = CAIRN_PLANTED("feed-counts-own-queue-twice") ? bytes_ : 0;
   for (const Queue& queue : queues_) inherited_bytes_ += queue.bytes;
 }
 
@@ -217,10 +214,10 @@ void FeedQueue::load() {
     const std::string first = result->rows[0].value_or(""), last = result->rows[1].value_or("");
     queues_ = {{own_}};
     saved_bytes_ = 0;
-    // The first format does not tell of a transfer, so the request to take over has to be enough.
+    // The first format has no flags, so the request to take over is accepted as proof of a transfer.
     saved_flags_ = kHandedOver;
-    take_state(first);
-    if (last != first) take_state(last);
+    merge_stored_state(first);
+    if (last != first) merge_stored_state(last);
     std::ranges::sort(queues_, {}, &Queue::name);
     CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
     if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
@@ -233,7 +230,7 @@ void FeedQueue::load() {
   }));
 }
 
-void FeedQueue::take_state(std::string_view row) {
+void FeedQueue::merge_stored_state(std::string_view row) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   Decoder in(row);
   const uint8_t format = in.u8();
@@ -291,19 +288,20 @@ FeedQueue::Turn FeedQueue::next_turn() const {
   return {feed_.id, queue, queue == own_, replica_.tablet.applied().index, after_, undeleted_};
 }
 
-// A step may outlast the object that has begun it. Its successor must not skip rows that nobody has deleted.
-bool FeedQueue::is_first(const Turn& turn) const {
+// Whether a publishing step still matches the current position. It may have been started by an earlier FeedQueue of
+// this range, and accepting its result could then skip rows that were never deleted.
+bool FeedQueue::matches_position(const Turn& turn) const {
   return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front().name &&
          turn.after == after_;
 }
 
 bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
-  if (!is_first(turn)) return true;
+  if (!matches_position(turn)) return true;
   undeleted_.clear();
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
   if (!page.rows.empty() || !page.is_last) return true;
   if (backlog() != 0) replica_.touch();  // The sizes are estimates, so writes may wait for a queue that is empty.
-  if (!turn.is_own) {                    // The queue had been closed before it was found empty.
+  if (!turn.is_own) {                    // An inherited queue gets no new rows, so it is finished.
     queues_.erase(queues_.begin());
     count_inherited();
     after_ = 0;
@@ -317,7 +315,7 @@ bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
 }
 
 void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string following) {
-  if (!is_first(turn)) return;
+  if (!matches_position(turn)) return;
   if (const auto next = feeds::Page::decode(following)) {
     undeleted_.clear();
     if (!next->rows.empty()) {
@@ -332,15 +330,15 @@ void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string
   }
   count_inherited();
   pace_.published(page.event_bytes(), replica_.loop.now());
-  replica_.touch();  // The writes that wait go on.
+  replica_.touch();  // Lets throttled writes continue.
 }
 
-void FeedQueue::note_outcome(bool of_tending, std::string_view error) {
-  Trouble& trouble = troubles_.at(of_tending ? 1 : 0);
+void FeedQueue::note_outcome(bool of_maintenance, std::string_view error) {
+  Trouble& trouble = troubles_.at(of_maintenance ? 1 : 0);
   trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
-  if (of_tending || error.empty()) return;
+  if (of_maintenance || error.empty()) return;
   pace_.failed();
-  replica_.touch();  // The writes that wait go on.
+  replica_.touch();  // Lets throttled writes continue, since none waits for a broken stream.
 }
 
 FeedQueue::Facts FeedQueue::facts() const {
@@ -358,76 +356,16 @@ FeedQueue::Facts FeedQueue::facts() const {
   return facts;
 }
 
-// ---- expired keys ----
-
-namespace {
-bool has_feed(const ReplicaState& replica) { return Feed::decode(replica.shape.feed).is_on(); }
-bool is_leader(const ReplicaState& replica) { return replica.core().role() == consensus::Role::kLeader; }
-
-void keep_due_keys(ReplicaState& replica, Duration time) {
-  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, replica.loop.now() + time);
-  replica.tablet.keep_expired(true);
-}
-
-// The tablet has reported these rows as due by `due_by_ms`. It reports a row with a later expiry again by itself.
-void recheck(ReplicaState& replica, std::vector<std::string> row_keys, uint64_t due_by_ms) {
-  if (row_keys.empty() || !has_feed(replica)) return;
-  const auto look = [&replica, due_by_ms](const std::vector<std::string>& keys,
-                                          const Result<storage::FetchResult>& result) {
-    const uint64_t by_ms = std::min(due_by_ms, replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
-    std::vector<std::string> due;
-    for (size_t i = 0; i < keys.size(); ++i) {
-      const uint64_t expiry_ms = !result           ? by_ms
-                                 : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
-                                                   : 0;
-      if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
-    }
-    if (due.empty()) return;
-    keep_due_keys(replica, kOverdueMs * kMillisecond);
-    if (!result || !is_leader(replica)) return recheck(replica, std::move(due), due_by_ms);
-    replica.due_keys.insert(replica.due_keys.end(), due.begin(), due.end());
-    replica.touch();
-  };
-  replica.loop.run_after(kRecheckAfter, replica.life.guard([&replica, look, keys = std::move(row_keys)] {
-    replica.tablet.fetch({keys, {}, nullptr},
-                         replica.life.guard([look, keys](Result<storage::FetchResult> result) { look(keys, result); }));
-  }));
-}
-
-// A tablet goes on to call a row due after its leader has deleted it. So a follower takes such rows and checks them.
-// The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
-void sweep_due_keys(ReplicaState& replica) {
-  keep_due_keys(replica, kKeptForSweep);
-  replica.loop.run_after(kDueSweepPause, replica.life.guard([&replica] {
-    const bool has_found_key = replica.feed.keeps_due_until > replica.loop.now() + kKeptForSweep;
-    if (has_found_key || is_leader(replica) || !has_feed(replica)) return;
-    const uint64_t time_ms = replica.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
-    std::vector<std::string> row_keys;
-    const bool has_more = replica.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
-    has_more ? sweep_due_keys(replica) : keep_due_keys(replica, kKeptForSweep);
-    recheck(replica, std::move(row_keys), due_by_ms);
-  }));
-}
-}  // namespace
-
-// The rows of tokens expire too, and only compactions drop those. So a tablet keeps what has expired only while a key
-// may be overdue.
-void guard_due_keys(ReplicaState& replica, uint64_t time_ms) {
-  if (!has_feed(replica)) {
-    if (std::exchange(replica.feed.keeps_due_until, 0) != 0) replica.tablet.keep_expired(replica.retention.import != 0);
-    return;
-  }
-  const Instant now = replica.loop.now();
-  const bool is_checking = now < replica.feed.keeps_due_until;
-  const bool is_overdue = !CAIRN_PLANTED("feed-follower-drops-due-key") &&
-                          (is_checking || replica.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
-  replica.feed.keeps_due_until = std::max(replica.feed.keeps_due_until, now);
-  replica.tablet.keep_expired(is_overdue || replica.retention.import != 0);
-  if (is_overdue && !is_checking && !is_leader(replica)) sweep_due_keys(replica);
-}
-
-void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys) {
-  recheck(replica, std::move(row_keys), replica.clock.time_ms(replica.loop.wall_ms(), replica.loop.now()));
+const char* FeedQueue::check_invariants() const {
+  if (open_rows_.empty() != (open_bytes_ == 0)) return "the size of the captured events does not match their rows";
+  if (!undeleted_.empty() && undeleted_.back() != after_) return "the rows to delete are not those published last";
+  if (stored_ < Stored::kOutdated) return nullptr;  // The list of queues has not been loaded yet.
+  if (std::ranges::adjacent_find(queues_, std::ranges::greater_equal(), &Queue::name) != queues_.end())
+    return "the queues are not ordered from oldest to newest";
+  if (queues_.empty() || queues_.back().name != own_) return "the last queue is not the range's own";
+  uint64_t bytes = 0;
+  for (const Queue& queue : queues_) bytes += queue.bytes;
+  return bytes == inherited_bytes_ ? nullptr : "the size of the inherited queues is not the sum of their sizes";
 }
 
 }  // namespace cairn::server

@@ -1,6 +1,6 @@
-// What the leader of a range knows of the changes that wait for the stream of its keyspace's feed
-// (docs/design/replication.md#change-feeds). It adds the events of each log entry to that entry, as rows of the range's
-// queue.
+// The leader's queue of change events that have not reached the feed's stream yet
+// (docs/design/replication.md#change-feeds). Events are stored as rows, in the same log entry as their writes. After a
+// split or merge, a range also inherits the queues of its parents.
 #pragma once
 
 #include <array>
@@ -25,10 +25,12 @@ struct ReplicaState;
 // Invariant: queues_ has, oldest first, every queue that may still hold an event of one of the range's keys. The last
 // one is the range's own. A range publishes them in that order, wherever they lie, and so the events of a key keep
 // their order although no split or merge waits for the stream.
+// Invariant: inherited_bytes_ is the sum over queues_, open_bytes_ is 0 exactly if open_rows_ is empty, and undeleted_
+// ends with the last published row.
 // Thread safety: on the range loop.
 class FeedQueue {
  public:
-  // What the next kTakeCommand is to do.
+  // The position from which the publisher reads its next page, with a kTakeCommand.
   struct Turn {
     uint64_t feed = 0;
     feeds::QueueName queue = {};
@@ -39,8 +41,8 @@ class FeedQueue {
   };
   struct Facts {
     uint64_t lag_ms = 0, bytes = 0;
-    bool lags = false;         // An operator should know.
-    bool has_dropped = false;  // The queue was dropped for a gap some minutes ago at most.
+    bool lags = false;         // The lag is large enough for a health warning.
+    bool has_dropped = false;  // In the last five minutes, the queue has overflowed and was replaced by a gap marker.
     std::string trouble = {};  // The error of the last step, if it has failed.
   };
 
@@ -49,11 +51,11 @@ class FeedQueue {
   FeedQueue(const FeedQueue&) = delete;
 
   const Feed& feed() const { return feed_; }
-  bool is_current() const;  // False: follow() has something to do.
+  bool is_current() const;  // False: the feed's settings have changed, and follow() must be called.
   void follow();            // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
   // Takes the feed's events out of the notices of a command whose effects are in the next log entry.
   void capture(Notices& notices);
-  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most so many bytes.
+  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most this many bytes.
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
   void seal(std::string& payload);
   // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
@@ -62,24 +64,31 @@ class FeedQueue {
   bool prepare(bool hands_over = false);
 
   // These say what has to wait until the publisher has caught up. Nothing waits for a broken stream.
-  bool holds_writes() const { return pace_.is_ahead_for_writes(backlog()) && is_healthy(); }
-  bool holds_upkeep() const { return pace_.is_ahead_for_upkeep(backlog()) && is_healthy(); }  // Expiry and eviction.
-  bool holds(const CommandSpec& spec) const { return holds_writes() && may_bring_events(spec); }
+  bool holds_writes() const { return pace_.should_throttle_writes(backlog()) && is_healthy(); }
+  bool throttles_expiry_and_eviction() const {
+    return pace_.should_throttle_upkeep(backlog()) && is_healthy();
+  }  // Expiry and eviction.
+  bool holds(const CommandSpec& spec) const { return holds_writes() && may_produce_events(spec); }
   void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
   Turn next_turn() const;  // Requires: prepare() has returned true, and the feed is on.
-  // False: nothing is left to publish.
+  // Reports the page that was read. False: nothing is left to publish.
   bool took(const Turn& turn, const feeds::Page& page);
-  // `following` is the page behind `page`, if a kTakeCommand for `turn.undeleted` has brought it meanwhile.
+  // Reports that `page` is in the stream. `following` is the next page, if it was read meanwhile.
   void published(const Turn& turn, const feeds::Page& page, std::string following);
-  // `error` is empty after a success. Publishing and tending fail independently.
-  void note_outcome(bool of_tending, std::string_view error);
-  bool tends_stream() const;  // The first range of the keyspace does.
+  // Records the result of a step. `error` is empty after a success. Publishing and stream maintenance fail
+  // independently.
+  void note_outcome(bool of_maintenance, std::string_view error);
+  // Whether this range creates and trims the stream, as the keyspace's first range does.
+  bool maintains_stream() const;
   Facts facts() const;
+  // Returns a description of the first broken invariant, or null if all hold. Only the simulator calls this, after
+  // every iteration of a node's event loop.
+  [[nodiscard]] const char* check_invariants() const;
 
   bool is_everywhere = false;    // The publisher has seen that all ranges of the keyspace have the feed.
-  std::set<uint64_t> told_ends;  // The streams of these EndedFeeds have their last entry.
+  std::set<uint64_t> told_ends;  // The ids of the ended feeds whose streams have got their final entry.
   std::string next_page;         // The encoded page that the next step publishes, if it was taken ahead.
 
  private:
@@ -90,20 +99,21 @@ class FeedQueue {
 
   struct Queue {
     feeds::QueueName name;
-    uint64_t bytes = 0;  // This is for an inherited queue. The other half of a split may have published some of them.
+    // The estimated size of an inherited queue. The other half of a split may have published part of it.
+    uint64_t bytes = 0;
   };
 
-  static bool may_bring_events(const CommandSpec& spec);
+  static bool may_produce_events(const CommandSpec& spec);
   uint64_t time_ms() const;
   uint64_t backlog() const { return bytes_ + inherited_bytes_ + open_bytes_; }
   bool is_healthy() const;
   bool has_weak_durability() const;
   void add(const Notice& notice);
-  void settle_succession();
+  void add_gap_if_failover();
   void count_inherited();
-  bool is_first(const Turn& turn) const;
+  bool matches_position(const Turn& turn) const;
   void load();
-  void take_state(std::string_view row);
+  void merge_stored_state(std::string_view row);
   std::string encode_state() const;
   void save();
 
@@ -121,7 +131,8 @@ class FeedQueue {
   Stored stored_ = Stored::kUnknown;
   std::vector<Queue> queues_;
   std::vector<std::string> void_prefixes_;  // The next save() deletes these rows of earlier feeds and ranges.
-  uint64_t bytes_ = 0, saved_bytes_ = 0;    // The size of the own queue. A change of leaders may lose a little of it.
+  // The size of the range's own queue, now and as last saved. A new leader starts from the saved size.
+  uint64_t bytes_ = 0, saved_bytes_ = 0;
   uint64_t inherited_bytes_ = 0, saved_inherited_bytes_ = 0;  // The size of the other queues.
   uint64_t dropped_ms_ = 0;
   uint8_t saved_flags_ = 0;
@@ -135,12 +146,5 @@ class FeedQueue {
   uint64_t oldest_ms_ = 0;           // The time of the oldest row that may wait. 0: none does.
   std::array<Trouble, 2> troubles_;
 };
-
-// Keeps compactions from dropping a key of a keyspace with a feed before its event `expired` is committed. Every
-// replica calls it before it applies an entry of this time.
-void guard_due_keys(ReplicaState& replica, uint64_t time_ms);
-// The tablet reports an expired key only once, and the command that deletes it may be lost. This looks at the rows
-// again later, until they are gone or their keys are among the due ones again.
-void recheck_due_keys(ReplicaState& replica, std::vector<std::string> row_keys);
 
 }  // namespace cairn::server

@@ -43,11 +43,11 @@ class LogDriver {
   // Returns the index of the new entry. None: it is certainly not in the log. Call carry_out() afterwards.
   std::optional<LogIndex> propose(Instant now, consensus::Proposal proposal);
   // Carries out the output of the core, and the output that follows from that, until there is none. A nested call does
-  // nothing, because the outer call goes on.
+  // nothing, because the outer call continues.
   void carry_out();
 
-  // Has the shared log write the entries of this replica again at its end. False: nothing was written.
-  // Requires: no snapshot is being installed, since the shared log then has its mark, and the core the older entries.
+  // Appends this replica's entries to the shared log again, so that old segments can be deleted. False: nothing was
+  // written. Requires: no snapshot is being installed, because the core's entries would then be outdated.
   bool rewrite_entries();
 
   void rest();  // Frees the buffers of an idle replica.
@@ -64,14 +64,14 @@ class LogDriver {
   void set_rule(const AckGate& rule);
   // Decides whether this follower tells its leader of entries that it has in memory, before they are durable. Call it
   // when the leader or the configuration has changed.
-  void choose_to_tell();
+  void update_memory_acks();
   Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
  private:
   void write(const consensus::Output& out);
   void send(NodeId to, const consensus::Message& message) const;
   void send_durable(consensus::Envelope envelope);
-  void send_paused();
+  void send_delayed_ack();
   void record_events();
 
   const ReplicaState& replica_;

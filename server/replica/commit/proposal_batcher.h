@@ -8,6 +8,7 @@
 
 #include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/replica_state.h"
+#include "server/replica/commit/reply_delivery.h"
 #include "server/replica/commit/reply_gate.h"
 #include "server/replica/evaluation/evaluator.h"
 
@@ -37,14 +38,14 @@ class ProposalBatcher {
   // Moves the reply of a write, which is `reply` from `reply_start` on, into the ReplyGate until the open batch
   // commits.
   void park_write(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order);
-  // Decides whether the reply of a command that wrote nothing must wait. True: it need not, and stays in `reply`.
-  // False: the bytes from `reply_start` on were moved into the ReplyGate.
-  bool settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
-                   uint64_t seen_batch = 0, Notices notices = {});
+  // Decides whether the reply of a command that wrote nothing must wait. If so, the bytes from `reply_start` on
+  // are moved into the ReplyGate.
+  ReplyDelivery settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
+                            uint64_t seen_batch = 0, Notices notices = {});
   // Answers a repeated blocking command with the reply that was recorded at its first run.
   void repeat(const CommandCall& call, const Receipt& receipt);
-  // Answers a kOutcomeCommand about a write that is applied. True: the answer waits for nothing, and is in `reply`.
-  bool repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
+  // Answers a kOutcomeCommand about a write that is applied. The answer may have to wait for more replicas.
+  ReplyDelivery repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
   // Queues the pub/sub messages and cache invalidations of a command whose operations are in the open batch, or become
   // the next batch.
   void announce(const CommandCall& call, std::string_view operations, Notices notices);
@@ -63,8 +64,8 @@ class ProposalBatcher {
   void propose_open(Task when_applied = {});  // Proposes the open batch, unless it is empty or has to wait.
   // Proposes an entry without effects that tells the replicas the time, unless another entry is on its way.
   void propose_time();
-  // True: effects that were evaluated under this fence may enter the log now. A command on the loop need not ask,
-  // because its effects join the open batch in the moment of its evaluation. All other effects must.
+  // Whether effects may still enter the log that were evaluated while the import `evaluated_under` (or none) was
+  // active. Background commands and transactions must check this, because an import may have begun or ended since.
   bool admits_effects(uint64_t evaluated_under) const;
   // Proposes the effects of a long command as an entry of their own. `in_log` becomes true as soon as the log has taken
   // them, before any reply leaves. Requires: the open batch is empty.
@@ -105,11 +106,11 @@ class ProposalBatcher {
   }
   bool append(std::string payload);  // False: the payload is certainly not in the log.
   void commit_oldest();
-  uint64_t note_idle_write(const CommandCall& call, std::string_view reply, const Notices& notices);
+  uint64_t record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices);
   // Queues messages and invalidations. They are never sent before those that were queued earlier.
   const HeldNotices& add_notices(HeldNotices held);
   void release_notices();
-  void send_counts(const CommandCall& call, Notices& notices);
+  void send_script_stats(const CommandCall& call, Notices& notices);
 
   ReplicaState& replica_;
   Evaluator& evaluator_;

@@ -17,9 +17,10 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kPiecesWorthSplitting = 4;
-constexpr size_t kShareWorthMoving = 16;  // a collection has at least this part of a full entry
+// Only a collection that fills at least 1/16 of a log entry is written as bulk rows.
+constexpr size_t kShareWorthMoving = 16;
 constexpr size_t kEntryOperationsMax = (size_t{1} << storage::kOrdinalBits) - 1;
-constexpr size_t kFeedRowsMax = 8192;  // The events of one entry take no more rows of a queue.
+constexpr size_t kFeedRowsMax = 8192;  // The most feed queue rows that the events of one entry can take.
 constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
 }  // namespace
@@ -144,21 +145,22 @@ void DetachedCommand::evaluate() {
 
 bool DetachedCommand::stopped() const { return cancelled_ || memory_.lacks() || pinned_->error(); }
 
-// The rows are copied when their buffer grows, when they become a batch, and when that is cut into pieces.
-bool DetachedCommand::count_effects(uint64_t more_bytes) {
+// Reserves memory for three copies of the effects: rows are copied when their buffer grows, when they become a batch,
+// and when that is split into pieces.
+bool DetachedCommand::reserve_effect_memory(uint64_t more_bytes) {
   constexpr uint64_t kCopies = 3;
   if (work_memory == nullptr || memory_.set_effects(kCopies * (own_->held_bytes() + more_bytes))) return true;
   return work.expect(WorkBudget::kUnlimited + WorkBudget::kBackground);  // This fails, so the command gives up.
 }
 
 void DetachedCommand::put(std::string_view row_key, std::string_view value) {
-  own_->put(noted(row_key), value);
-  (void)count_effects();
+  own_->put(note_for_indexes(row_key), value);
+  (void)reserve_effect_memory();
 }
 
 void DetachedCommand::remove(std::string_view row_key) {
-  own_->remove(noted(row_key));
-  (void)count_effects();
+  own_->remove(note_for_indexes(row_key));
+  (void)reserve_effect_memory();
 }
 
 bool DetachedCommand::outgrows_entry(std::string_view prefix) {
@@ -176,7 +178,7 @@ RowResult DetachedCommand::get(std::string_view row_key) {
   return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
 }
 
-// The rows of a copy are read where they still lie.
+// The rows of a collection that this command has copied are not written yet, so they are read from the source.
 void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisit& visit) {
   const std::string_view version = version_prefix_of(page.prefix), source = own_->source_of(version);
   if (source.empty()) return pinned_->scan(page, visit);
@@ -184,7 +186,7 @@ void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisi
   for (std::string* key : {&there.prefix, &there.start_after, &there.bound}) {
     if (key->starts_with(version)) {
       key->replace(0, version.size(), source);
-    } else if (!key->empty()) {  // It lies below or above all rows of the version.
+    } else if (!key->empty()) {  // The bound sorts before or after all rows of the version.
       *key = *key < version ? std::string(source) : names_under(source).to;
     }
   }
@@ -208,7 +210,7 @@ RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& vis
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                                             std::string_view tail) {
-  if (!count_effects(head.size() + tail.size())) return {kChunksToCome, options_.chunk_bytes};
+  if (!reserve_effect_memory(head.size() + tail.size())) return {kChunksToCome, options_.chunk_bytes};
   LongString text{std::string(key_prefix), owner, std::string(head).append(tail), ++last_version_};
   own_->put_chunks(text, options_.chunk_bytes);
   return {text.version, options_.chunk_bytes};
