@@ -12,11 +12,6 @@ namespace {
 constexpr Duration kFilterLookAfter = kSecond;       // A look goes through all runs, so it serves many changes.
 constexpr uint64_t kFilterBytesPerLook = 64U << 20;  // So much is read before the next look, beside one run.
 
-// Gives the tablet a version of the same tables, with the filters that they have now.
-void take_up_filters(TabletImpl& tablet) {
-  tablet.set_version(make_version(tables_of(*tablet.version()), tablet.version()->families));
-}
-
 std::vector<RunMemory> memory_of_runs(std::span<const std::shared_ptr<const Version>> versions) {
   std::vector<RunMemory> runs;
   for (const auto& version : versions) {
@@ -96,7 +91,7 @@ void FilterKeeper::look() {
       }
     }
     versions[i].reset();  // The tablet lets go of its version in the background.
-    if (has_dropped) take_up_filters(tablet);
+    if (has_dropped) tablet.refresh_filters();
   }
   if (!reads.empty()) read(std::move(reads));
 }
@@ -133,7 +128,7 @@ void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
       (one.filter.error().code == ErrorCode::kCorruption ? damaged : failed).push_back(&one);
     }
   }
-  for (const RangeId range : changed) take_up_filters(*store_.find_impl(range));
+  for (const RangeId range : changed) store_.find_impl(range)->refresh_filters();
   for (const Read* one : damaged) {
     if (TabletImpl* tablet = store_.find_impl(one->range)) tablet->report_corruption(one->filter.error());
   }

@@ -149,7 +149,7 @@ void TabletImpl::flush_committed(Result<bool> result) {
   store_.mutable_metrics().flush_time.record_owned(store_.env().clock->now() - flush_began_);
   store_.sample_rates();
   account();
-  serve_images();
+  snapshots_.answer_flushed_requests();
   sweeper_.flushed();
   maybe_compact();
   next_flush();
@@ -265,7 +265,7 @@ void TabletImpl::replace(uint64_t life, std::shared_ptr<const Version> version, 
 }
 
 void TabletImpl::end_pending(const Error& error) {
-  for (auto& image : std::exchange(images_, {})) answer_later(*store_.env().loop, std::move(image.done), error);
+  snapshots_.fail_requests(error);
   while (!full_.empty()) end_full(error);
   if (quiet_) answer_later(*store_.env().loop, std::exchange(quiet_, {}), error);
   if (census_) census_->end(error);

@@ -192,7 +192,7 @@ Result<void> TabletImpl::ingested(IngestJob& job) {
   empty_stretches_.forget();
   sweeper_.wrote(0, job.raw_bytes());
   thaw();
-  serve_images();
+  snapshots_.answer_flushed_requests();
   if (store_.env().on_flushed) store_.env().on_flushed(range_);  // last: the owner may drop the tablet
   return {};
 }

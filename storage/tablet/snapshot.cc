@@ -1,13 +1,11 @@
-// Checkpoints and their installation: hard links plus a manifest that describes them.
+// The manifest of a snapshot, and the job that installs a snapshot.
 #include <algorithm>
 #include <optional>
 
 #include "base/checksum.h"
 #include "storage/io/link_or_copy.h"
-#include "storage/sstable/table_scrub.h"
 #include "storage/tablet/install.h"
 #include "storage/tablet/snapshot_check.h"
-#include "storage/tablet/tablet_image.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/edit.h"
 
@@ -16,96 +14,6 @@ namespace {
 
 constexpr uint64_t kSnapshotMagic = 0x50414E534E524943ull;  // "CIRNSNAP"
 constexpr uint32_t kSnapshotVersion = 1;
-
-// Links a table, and checks and hashes its blocks with one read, in slices: damage must not travel.
-class CheckpointJob {
- public:
-  CheckpointJob(std::shared_ptr<StoreShared> shared, const TabletImage& image, std::optional<RowSum> rows)
-      : shared_(std::move(shared)), version_(image.version()), all_(tables_of(*version_)), state_(image.state()) {
-    checkpoint_.position = image.position();
-    checkpoint_.rows = rows;
-  }
-  PacedSlice step() {
-    auto more = work();
-    if (more && *more) return {true, std::exchange(read_bytes_, 0)};
-    if (!more) {
-      if (!checkpoint_.dir.empty()) (void)remove_tree(*shared_->fs, checkpoint_.dir);
-      result_ = Result<Checkpoint>(std::move(more).error());
-    }
-    return {};
-  }
-  std::optional<Result<Checkpoint>> result_;
-
- private:
-  Result<bool> work() {
-    FileSystem& fs = *shared_->fs;
-    if (checkpoint_.dir.empty()) {
-      for (std::string dir;;) {
-        dir = join_path(shared_->snap_dir, "out-" + std::to_string(shared_->new_number()));
-        CAIRN_TRY(const bool taken, fs.exists(dir));
-        if (taken) continue;
-        CAIRN_TRY_VOID(fs.create_dirs(dir));
-        checkpoint_.dir = dir;
-        return true;
-      }
-    }
-    if (tables_.size() < all_.size()) {
-      const auto& [info, table] = all_[tables_.size()];
-      if (!hash_) {
-        check_ = std::make_unique<TableScrub>(fs, table);
-        CAIRN_TRY_VOID(check_->step());  // The first step opens the file, and reads no rows.
-        linked_ = {};
-        linked_.info = info;
-        linked_.file.name = table->path().substr(table->path().rfind('/') + 1);
-        const std::string path = join_path(checkpoint_.dir, linked_.file.name);
-        CAIRN_TRY_VOID(link_or_copy(fs, table->path(), path));
-        CAIRN_TRY(auto file, fs.open(path, OpenMode::kRead));
-        CAIRN_TRY(linked_.file.bytes, file->size());
-        hash_.emplace(std::move(file));
-        check_->pass_blocks_to([this](std::string_view bytes) {
-          hash_->add(bytes);
-          read_bytes_ += bytes.size();
-        });
-        return true;
-      }
-      if (check_) {
-        CAIRN_TRY(const bool more, check_->step());
-        if (!more) check_.reset();
-        return true;
-      }
-      CAIRN_TRY(const bool more, hash_->step());
-      if (more) return true;
-      linked_.file.hash = hash_->digest();
-      hash_.reset();
-      tables_.push_back(std::move(linked_));
-      return true;
-    }
-    CAIRN_TRY_VOID(fs.sync_dir(checkpoint_.dir));
-    for (const auto& table : tables_) checkpoint_.files.push_back(table.file);
-    checkpoint_.manifest = encode_snapshot_manifest(tables_, state_);
-    result_ = Result<Checkpoint>(std::move(checkpoint_));
-    return false;
-  }
-
-  std::shared_ptr<StoreShared> shared_;
-  std::shared_ptr<const Version> version_;
-  Tables all_;
-  std::string state_;
-  std::vector<SnapshotTable> tables_;
-  std::unique_ptr<TableScrub> check_;  // of the table that is next
-  SnapshotTable linked_;               // the same
-  std::optional<SlicedFileHash> hash_;
-  uint64_t read_bytes_ = 0;  // The rows that the present slice has read.
-  Checkpoint checkpoint_;
-};
-
-// A clear takes the rows of the tables out of the count at once, but out of the tables only with its flush. Where rows
-// expire, the receiver has to read all of them anyway, to learn when.
-std::optional<RowSum> rows_to_send(const TabletImpl& tablet) {
-  const std::optional<RowSum> rows = tablet.table_rows();
-  const bool awaits_clear = tablet.flushed().index.value < tablet.view().clear_sequence >> kOrdinalBits;
-  return rows && rows->expiring == 0 && !awaits_clear ? rows : std::nullopt;
-}
 
 }  // namespace
 
@@ -170,66 +78,6 @@ Result<std::vector<SnapshotTable>> decode_snapshot_manifest(std::string_view byt
 std::string state_of_snapshot(std::string_view manifest) {
   std::string state;
   return decode_snapshot_manifest(manifest, &state) ? state : std::string();
-}
-
-void TabletImpl::image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) {
-  if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
-  images_.push_back({applied_.index, std::move(done)});
-  flush();
-  serve_images();
-}
-
-// Each sealed memtable is a flush of its own, and this follows each one. So an image has nothing behind its target.
-void TabletImpl::serve_images() {
-  while (!images_.empty() && images_.front().target <= flushed_.index) {
-    auto done = std::move(images_.front().done);
-    images_.erase(images_.begin());
-    done(std::make_shared<const TabletImage>(*store_.env().fs, version_, flushed_, flushed_state_));
-  }
-}
-
-// An error may come when the tablet is gone, and an image only while it lives.
-void TabletImpl::checkpoint(std::move_only_function<void(Result<Checkpoint>)> answer) {
-  auto done = std::make_shared<decltype(answer)>(std::move(answer));
-  image([this, done](Result<std::shared_ptr<const TabletImage>> made) {
-    if (!made) return (*done)(std::move(made).error());
-    auto job = std::make_shared<CheckpointJob>(store_.shared(), **made, rows_to_send(*this));
-    store_.jobs().submit(JobKind::kCopy, [job, done, loop = store_.env().loop, store = store_.alive(),
-                                          weak = weak_from_this(), life = life_] {
-      const PacedSlice slice = job->step();
-      if (slice.more) return slice;
-      loop->post([job, done, store, weak, life] {
-        if (store.expired()) return;
-        const auto self = weak.lock();
-        Result<Checkpoint>& result = *job->result_;
-        const bool lives = self && self->life_ == life;
-        if (!result && lives) self->report_corruption(result.error());
-        // The lookups of the last flush may have ended since.
-        if (result && lives && !result->rows && self->flushed_.index == result->position.index)
-          result->rows = rows_to_send(*self);
-        (*done)(std::move(result));
-      });
-      return slice;
-    });
-  });
-}
-
-void TabletImpl::examine(const std::string& file) {
-  const auto number = parse_sstable_name(file);
-  auto table = number ? this->table(*number) : nullptr;
-  if (!table) return;
-  auto check = std::make_shared<TableScrub>(*store_.env().fs, std::move(table));
-  store_.env().background->submit(JobPriority::kLow, [check, id = *number, loop = store_.env().loop,
-                                                      store = store_.alive(), weak = weak_from_this(), life = life_] {
-    if (store.expired()) return false;
-    const auto more = check->step();
-    if (more) return *more;
-    loop->post([check, id, store, weak, life, error = more.error()] {
-      const auto self = weak.lock();
-      if (!store.expired() && self && self->life_ == life && self->table(id)) self->report_corruption(error);
-    });
-    return false;
-  });
 }
 
 InstallJob::InstallJob(std::shared_ptr<StoreShared> shared, RangeId range, std::string dir, std::string manifest,

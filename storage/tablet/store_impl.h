@@ -27,6 +27,7 @@
 #include "storage/tablet/recent_rates.h"
 #include "storage/tablet/scrub.h"
 #include "storage/tablet/store_census.h"
+#include "storage/tablet/store_opener.h"
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_store.h"
 #include "storage/version/manifest.h"
@@ -78,7 +79,7 @@ class StoreImpl final : public TabletStore {
  public:
   StoreImpl(Environment env, TabletStoreOptions options);
   ~StoreImpl() override;
-  Result<void> start(const std::string& manifest_dir, const std::string& sst_dir, const std::string& snap_dir);
+  StoreOpener& opener() { return opener_; }
 
   std::vector<RangeId> tablets() const override;
   Tablet* find(RangeId range) override;
@@ -93,8 +94,11 @@ class StoreImpl final : public TabletStore {
   Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                            const AppliedPosition& position) override;
   Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) override;
-  const std::vector<std::string>& leftovers() const override { return leftovers_; }
-  Result<void> collect_garbage() override;
+  const std::vector<std::string>& leftovers() const override { return opener_.orphaned_files(); }
+  Result<void> collect_garbage() override {
+    opener_.start_cleanup();
+    return {};
+  }
   void look_for_missing_tables() override { missing_tables_.look(); }
   void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
              std::move_only_function<void(Result<void>)> done) override;
@@ -189,7 +193,6 @@ class StoreImpl final : public TabletStore {
   HotRows hot_rows_;
   std::shared_ptr<IoTokens> io_tokens_;
   BlockReads block_reads_;
-  uint64_t shard_ = 0;
   std::map<RangeId, std::shared_ptr<TabletImpl>> tablets_;
   std::set<RangeId> reshaping_;  // parents and children of the splits and merges under way
   Installations installations_{*this, tablets_, reshaping_};
@@ -205,10 +208,10 @@ class StoreImpl final : public TabletStore {
   bool sealing_posted_ = false;
   int out_of_space_ = 0;
   bool failed_ = false;
-  std::vector<std::string> leftovers_;
   MissingTables missing_tables_{*this};
   FilterKeeper filters_{*this};
   StoreCensus census_{*this};
+  StoreOpener opener_{*this, tablets_, filters_};
   StoreSpace space_;
   Scrubber scrubber_;
 };

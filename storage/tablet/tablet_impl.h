@@ -20,6 +20,7 @@
 #include "storage/tablet/sweeper.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_reads.h"
+#include "storage/tablet/tablet_snapshots.h"
 #include "storage/version/edit.h"
 #include "storage/version/empty_stretches.h"
 
@@ -60,11 +61,11 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   void report(const PinnedRows& rows) override;
   void flush() override;
   void compact(std::move_only_function<void(Result<void>)> done) override;
-  void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) override;
-  void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) override;
+  void image(TabletSnapshots::ImageDone done) override { snapshots_.take_image(std::move(done)); }
+  void checkpoint(TabletSnapshots::CheckpointDone done) override { snapshots_.take_checkpoint(std::move(done)); }
   void ingest(const AppliedPosition& position, std::vector<std::string> paths,
               std::move_only_function<void(Result<void>)> done) override;
-  void examine(const std::string& file) override;
+  void examine(const std::string& file) override { snapshots_.check_for_corruption(file); }
   RowSum row_sum() const override { return census_ ? census_->total() : RowSum{}; }
   void count(std::move_only_function<void(Result<RowSum>)> done) override;
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) override;
@@ -101,8 +102,8 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   void condemn(const AppliedPosition& position, const Error& damage);
   void maybe_compact();
   const std::shared_ptr<const Version>& version() const override { return version_; }
-  // `dead`: retired tables, and whatever else ends with the version before.
-  void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
+  // Rebuilds the version from the same SSTables, after some of their filters were loaded or evicted.
+  void refresh_filters() { set_version(make_version(tables_of(*version_), version_->families)); }
   std::optional<Error> unfreezable() const;  // why freeze() must not be called
   std::optional<RowSum> table_rows() const { return census_ ? census_->tables() : std::nullopt; }
 
@@ -133,10 +134,6 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
     std::string state;
     TempBytes claim = {};  // For its table, until that is written.
   };
-  struct PendingImage {
-    LogIndex target;
-    std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done;
-  };
 
   // A compaction on request.
   struct Full {
@@ -155,6 +152,8 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   // Rows that have expired by then may go in compactions.
   uint64_t dead_before_ms() const;
   void account();
+  // `dead`: retired tables, and whatever else ends with the version before.
+  void set_version(std::shared_ptr<const Version> version, std::vector<std::shared_ptr<const void>> dead = {});
 
   bool seal();
   void next_flush();
@@ -181,7 +180,6 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   // Of what a flush writes, or a compaction above older runs.
   Compression fast_compression() const { return compression_ == Compression::kZstd ? Compression::kLz4 : compression_; }
   uint64_t estimate_live() const;
-  void serve_images();
   void end_pending(const Error& error);
   void end_life(std::vector<std::shared_ptr<const void>> dead);
   void check_quiet();
@@ -236,7 +234,7 @@ class TabletImpl final : public Tablet, public TabletReads, public std::enable_s
   ScanWaste waste_;
   EmptyStretches empty_stretches_;
   Sweeper sweeper_{*this};
-  std::vector<PendingImage> images_;
+  TabletSnapshots snapshots_{*this, flushed_state_};
   std::optional<Error> corruption_;
   uint64_t corrupt_since_ms_ = 0;  // wall clock
 };

@@ -2,10 +2,8 @@
 #include <cstdlib>
 
 #include "base/assert.h"
-#include "base/plant.h"
 #include "storage/compaction/strategy.h"
 #include "storage/tablet/install.h"
-#include "storage/tablet/opened_tables.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/dump.h"
@@ -13,33 +11,8 @@
 namespace cairn::storage {
 namespace {
 
-constexpr unsigned kShardShift = 48;          // file numbers: shard in the top 16 bits
 constexpr uint64_t kSealAtLeast = 64u << 10;  // the memory budget never makes tables smaller than this
 constexpr uint64_t kUnsealedShare = 4;
-
-// DATA/shard-N -> N
-uint64_t shard_of(const std::string& dir) {
-  size_t at = dir.size();
-  while (at > 0 && dir[at - 1] >= '0' && dir[at - 1] <= '9') --at;
-  return std::strtoull(dir.c_str() + at, nullptr, 10) & 0xFFFF;
-}
-
-// The paths of the SSTables among `names` that the manifest does not name. Files of other shards are theirs to judge.
-std::vector<std::string> unnamed_tables(const StoreShared& shared, uint64_t shard,
-                                        const std::vector<std::string>& names) {
-  std::set<uint64_t> named;
-  const ManifestState state = shared.manifest->state();
-  for (const auto& [life, tablet] : state.tablets) {
-    for (const auto& [id, info] : tablet.tables) named.insert(id);
-  }
-  std::vector<std::string> paths;
-  for (const std::string& name : names) {
-    const auto number = parse_sstable_name(name);
-    if (number && *number >> kShardShift == shard && !named.contains(*number))
-      paths.push_back(join_path(shared.sst_dir, name));
-  }
-  return paths;
-}
 
 uint64_t sum_table_bytes(const std::map<RangeId, std::shared_ptr<TabletImpl>>& tablets) {
   uint64_t bytes = 0;
@@ -70,7 +43,7 @@ Result<std::unique_ptr<TabletStore>> TabletStore::open(Environment env, const st
   CAIRN_TRY_VOID(options.compaction.validate());
   CAIRN_TRY_VOID(options.io.validate());
   auto store = std::make_unique<StoreImpl>(std::move(env), options);
-  CAIRN_TRY_VOID(store->start(manifest_dir, sst_dir, snap_dir));
+  CAIRN_TRY_VOID(store->opener().open(manifest_dir, sst_dir, snap_dir));
   return std::unique_ptr<TabletStore>(std::move(store));
 }
 
@@ -99,49 +72,6 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
 
 StoreImpl::~StoreImpl() {
   if (shared_->deleter) shared_->deleter->close();
-}
-
-Result<void> StoreImpl::start(const std::string& manifest_dir, const std::string& sst_dir,
-                              const std::string& snap_dir) {
-  FileSystem& fs = *env_.fs;
-  shared_->fs = &fs;
-  shared_->sst_dir = sst_dir;
-  shared_->snap_dir = snap_dir;
-  const PacedDeleterOptions pace{options_.delete_bytes_per_second, options_.compaction.space.reserve_bytes};
-  shared_->deleter = std::make_shared<PacedDeleter>(
-      PacedDeleter::Environment{&fs, env_.background, env_.loop, env_.clock, sst_dir}, pace);
-  CAIRN_TRY_VOID(fs.create_dirs(sst_dir));
-  CAIRN_TRY_VOID(fs.create_dirs(snap_dir));
-  auto manifest = Manifest::open(fs, manifest_dir);
-  // A quota does not show in the free space, so the reserve may have given nothing up for this start yet.
-  if (!manifest && manifest.error().code == ErrorCode::kNoSpace && env_.on_no_space && env_.on_no_space())
-    manifest = Manifest::open(fs, manifest_dir);
-  CAIRN_TRY(shared_->manifest, std::move(manifest));
-  const ManifestState state = shared_->manifest->state();
-  shard_ = shard_of(manifest_dir);
-  sample_rates();
-  uint64_t last = std::max(shard_ << kShardShift, state.last_table);
-  CAIRN_TRY(const auto names, fs.list(sst_dir));
-  for (const auto& name : names) {
-    const auto number = parse_sstable_name(name);
-    if (number && *number >> kShardShift == shard_) last = std::max(last, *number);
-  }
-  shared_->last_number = last;
-  leftovers_ = unnamed_tables(*shared_, shard_, names);  // no tablet exists yet, so nothing is being written
-  CAIRN_TRY(const StoredSums sums, census_.load_sums(manifest_dir));
-  CAIRN_TRY(auto found, open_all_tables(*shared_, *env_.background, state, options_.families, filters_));
-  for (size_t next = 0; const auto& [life, tablet] : state.tablets) {
-    auto& [tables, damage] = found[next++];
-    const auto stored = sums.find(life);
-    const bool fits = stored != sums.end() && stored->second.flushed == tablet.flushed.index;
-    auto opened =
-        std::make_shared<TabletImpl>(*this, tablet.range, life, make_version(std::move(tables), options_.families),
-                                     tablet.flushed, fits ? std::optional(stored->second.sum) : std::nullopt);
-    opened->set_stored_state(tablet.state);
-    if (damage) opened->report_corruption(*damage);
-    tablets_[tablet.range] = std::move(opened);
-  }
-  return {};
 }
 
 std::vector<RangeId> StoreImpl::tablets() const {
@@ -239,21 +169,6 @@ Result<void> StoreImpl::install_now(RangeId range, const std::string& dir, const
 Result<void> StoreImpl::condemn(RangeId range, const AppliedPosition& position, const Error& damage) {
   CAIRN_TRY_VOID(create(range));
   tablets_.at(range)->condemn(position, damage);
-  return {};
-}
-
-Result<void> StoreImpl::collect_garbage() {
-  for (std::string& path : std::exchange(leftovers_, {})) shared_->deleter->add(std::move(path));
-  for (const auto& [range, tablet] : tablets_) tablet->maybe_compact();
-  // The mistake looks at the directory while compactions write into it.
-  if (CAIRN_PLANTED("start-collects-live-table")) {
-    env_.background->submit(JobPriority::kLow, [shared = shared_, shard = shard_] {
-      const auto names = shared->fs->list(shared->sst_dir);
-      if (names)
-        std::ranges::for_each(unnamed_tables(*shared, shard, *names), [&](auto& p) { shared->deleter->add(p); });
-      return false;
-    });
-  }
   return {};
 }
 
