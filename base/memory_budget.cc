@@ -68,10 +68,8 @@ uint64_t MemoryBudget::share() const { return std::max(total_ / 8, kSmallBytes);
 
 bool MemoryBudget::try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
                                uint64_t granted_bytes) {
-  if (bytes > std::max(reservation.bytes(), granted_bytes)) {
-    const uint64_t more = bytes - reservation.bytes();
-    if (account(consumer).reserved + more > share() && more > left()) return false;
-  }
+  if (bytes > std::max(reservation.bytes(), granted_bytes) && !may_reserve(consumer, bytes - reservation.bytes()))
+    return false;
   reserve(reservation, consumer, bytes);
   return true;
 }
@@ -202,6 +200,22 @@ bool MemoryBudget::try_reserve_reply(MemoryReservation& reservation, uint64_t by
   if (account(MemoryConsumer::kConnections).reserved > share() && bytes > left_at_once()) return false;
   reserve(reservation, MemoryConsumer::kConnections, bytes);
   return true;
+}
+
+const char* MemoryBudget::check_invariants() const {
+  const auto has_underflowed = [](uint64_t counter) { return static_cast<int64_t>(counter) < 0; };
+  for (size_t i = 0; i < accounts_.size(); ++i) {
+    const auto consumer = static_cast<MemoryConsumer>(i);
+    const uint64_t reserved = account(consumer).reserved;
+    if (has_underflowed(reserved)) return "a consumer has released more memory than it had reserved";
+    if (reserved < total_ / 8 && !may_reserve(consumer, total_ / 8 - reserved))
+      return "a consumer cannot reserve its eighth of the memory budget";
+  }
+  if (has_underflowed(admitted_)) return "more work has ended than the memory budget had admitted";
+  if (turn_bytes_ > account(MemoryConsumer::kCommands).reserved)
+    return "running commands hold more memory than is reserved for commands";
+  if (waiting_turns_ != turns_.size()) return "the count of commands that wait for memory differs from their queue";
+  return nullptr;
 }
 
 }  // namespace cairn

@@ -64,6 +64,7 @@ class MemoryReservation {
 // The block cache gets what the others leave, and gives it back when they need it. So it never counts against them.
 //
 // Invariant: each consumer may always reserve an eighth of the budget, so that no other consumer can starve it.
+// Invariant: the bytes of all turns (see grow_turn()) are a part of what MemoryConsumer::kCommands has reserved.
 // Ownership: shared. Thread safety: any thread, unless a function says otherwise.
 class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
  public:
@@ -130,6 +131,10 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   // Reserves for a reply that another node has built. False: there is no room, and other replies hold an eighth.
   bool try_reserve_reply(MemoryReservation& reservation, uint64_t bytes);
 
+  // Returns a description of a violated invariant, or null if all hold. The simulator calls this after every iteration
+  // of the event loop. No other thread may use the budget during the call.
+  [[nodiscard]] const char* check_invariants() const;
+
  private:
   friend class MemoryReservation;
   struct Account {
@@ -142,6 +147,9 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   };
   Account& account(MemoryConsumer consumer) { return accounts_.at(static_cast<size_t>(consumer)); }
   const Account& account(MemoryConsumer consumer) const { return accounts_.at(static_cast<size_t>(consumer)); }
+  bool may_reserve(MemoryConsumer consumer, uint64_t more) const {
+    return account(consumer).reserved + more <= share() || more <= left();
+  }
   bool has_room_for(MemoryConsumer consumer, uint64_t bytes) const;
   void begin(Waiting work);
   uint64_t share() const;  // What a consumer may always reserve.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "base/plant.h"
+
 namespace cairn::storage {
 namespace {
 constexpr uint64_t kCountedMax = uint64_t{1} << 60;  // Sums of a few such numbers fit an int64_t.
@@ -23,6 +25,7 @@ void DiskAccount::update(const Facts& facts) {
   const uint64_t own = facts_.used + facts_.reserve;
   if (quota_) facts_.free = std::min(facts_.free, *quota_ - std::min(*quota_, own));
   room_ = available() - counted(owed()) - counted(facts_.claimed);
+  if (CAIRN_PLANTED("disk-account-forgets-claims")) room_ += counted(facts_.claimed);
   // A share of the whole volume could be more than other programs have ever left free, and writes would never resume.
   const uint64_t usable = std::min(size(), own + facts_.free);
   full_ = room_ < (full_ ? counted(std::min(usable / kResumeShare, kResumeRoomMax)) : 0);
@@ -81,6 +84,22 @@ uint64_t DiskAccount::reserve_wanted() const {
 
 uint64_t DiskAccount::reserve_beside_claims(uint64_t more) const {
   return std::min(facts_.reserve, std::max(or_zero(unclaimed() - counted(more)), facts_.debts.start));
+}
+
+const char* DiskAccount::check_invariants() const {
+  if (room() > 0 && room_ + counted(owed()) + counted(facts_.claimed) > available())
+    return "disk space that is owed or claimed is offered to new writes";
+  if (room_ < 0 && !full_) return "writes are admitted although the disk cannot cover its debts";
+  if (quota_ && facts_.free > 0 && facts_.used + facts_.reserve + facts_.free > *quota_)
+    return "the free disk space exceeds the quota";
+
+  const uint64_t for_start = std::min({facts_.debts.start, facts_.reserve, limits_.reserve_max});
+  if (reserve_wanted() < for_start || reserve_beside_claims(kCountedMax) < for_start)
+    return "the reserve file would shrink below what a restart needs";
+  const uint64_t spendable = or_zero(counted(facts_.free + facts_.reserve) - counted(for_start));
+  if (for_start > 0 && grants(spendable + 1, DiskUse::kFreeing))
+    return "a compaction could claim the disk space that a restart needs";
+  return nullptr;
 }
 
 }  // namespace cairn::storage

@@ -64,6 +64,10 @@ class DiskAccount {
   // The size to which the reserve must shrink, so that all claims and `more` bytes fit beside it.
   uint64_t reserve_beside_claims(uint64_t more = 0) const;
 
+  // Returns a description of a violated invariant, or null if all hold. The simulator calls this after every iteration
+  // of the event loop.
+  [[nodiscard]] const char* check_invariants() const;
+
  private:
   int64_t available() const;  // The free space and the reserve, within the budget.
   int64_t unclaimed() const;  // The part of available() that no claim needs.

@@ -137,6 +137,7 @@ inline std::vector<std::string_view> plants() {
           "readindex-without-round",
           "reroute-without-drain",
           "torn-batch-accepted",
+          "disk-account-forgets-claims",
           "paxos-picks-lowest",
           "purge-ignores-hints",
           "actor-reused",

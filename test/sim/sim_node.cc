@@ -104,6 +104,16 @@ std::optional<Error> SimMachine::fault(FileOp op, const std::string& path) {
   return std::nullopt;
 }
 
+void SimMachine::end_turn() {
+  const auto process = life_->process;
+  server::Node& node = *life_->node;
+  node.data_plane().end_turn();
+  if (!process->alive) return;
+  for (const char* violation : {node.disk().account().check_invariants(), node.memory_budget().check_invariants()})
+    CAIRN_ASSERT_MSG(violation == nullptr, violation);
+  if (after_turn) after_turn(*this);
+}
+
 bool SimMachine::start() {
   CAIRN_ASSERT(!life_);
   if (retired) return false;
@@ -124,13 +134,11 @@ bool SimMachine::start() {
         world_.at(process->paused_until, [this, process] {
           if (!process->alive) return;
           life_->turn_scheduled = false;
-          life_->node->data_plane().end_turn();
-          if (process->alive && after_turn) after_turn(*this);
+          end_turn();
         });
         return;
       }
-      life_->node->data_plane().end_turn();
-      if (process->alive && after_turn) after_turn(*this);
+      end_turn();
     });
   });
   life.link_loop = std::make_unique<SimExecutor>(world_, clock_, process, nullptr);

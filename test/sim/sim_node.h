@@ -135,6 +135,7 @@ class SimMachine {
     std::unique_ptr<server::Node> node;
     bool turn_scheduled = false;
   };
+  void end_turn();  // Ends an iteration of the event loop, and checks the invariants.
   void bury(bool power, const storage::CrashOptions& crash);
   std::optional<Error> fault(storage::FileOp op, const std::string& path);
 

@@ -84,6 +84,19 @@ TEST_CASE("turns wait for each other and for unread replies, and one alone may e
   CHECK((second.bytes() == 50 * kBudgetMiB && !budget->has_waiting_turns()));
 }
 
+TEST_CASE("the invariant check finds a turn that was resized like a plain reservation") {
+  const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
+  MemoryReservation turn;
+  REQUIRE(budget->grow_turn(turn, 90 * kBudgetMiB) == MemoryBudget::Growth::kGranted);
+  budget->await_turn(kBudgetMiB, [](MemoryReservation /*turn*/) {});
+  REQUIRE(budget->exhausted());
+  CHECK(budget->check_invariants() == nullptr);
+
+  budget->reserve(turn, kCommands, kBudgetMiB);  // This is the broken update: it bypasses the sum of all turns.
+  REQUIRE(budget->check_invariants() != nullptr);
+  CHECK_THAT(budget->check_invariants(), Catch::StartsWith("running commands hold more memory"));
+}
+
 TEST_CASE("what a turn has freed is room only after the next measurement") {
   using enum MemoryBudget::Growth;
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);

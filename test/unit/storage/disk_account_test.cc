@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "base/random.h"
 #include "storage/io/disk_reserve.h"
 #include "storage/io/memory_file_system.h"
 
@@ -108,6 +109,26 @@ TEST_CASE("the reserve gives way piece by piece, and keeps what a start needs") 
   CHECK(volume.account.reserve_beside_claims(5000) == 100);
   volume.facts.drawn = 300;
   CHECK(volume.with(0, 550, 9100).reserve_wanted() == 550);
+}
+
+TEST_CASE("the invariants of the disk account hold after any update", "[disk-account-forgets-claims]") {
+  SeededRandom random(1);
+  const auto bytes = [&] { return random.below(uint64_t{1} << random.below(36)); };
+  for (int run = 0; run < 1000; ++run) {
+    DiskAccount account(
+        {.budget = run % 2 == 0 ? 0 : bytes(), .volume = bytes(), .reserve_max = bytes(), .slack = bytes()});
+    for (int step = 0; step < 20; ++step) {
+      REQUIRE(account.check_invariants() == nullptr);
+      if (random.chance(0.1)) account.note_refused_write();
+      account.update({.free = random.chance(0.1) ? UINT64_MAX : bytes(),
+                      .reserve = bytes(),
+                      .used = bytes(),
+                      .debts = {bytes(), bytes(), bytes(), bytes()},
+                      .claimed = bytes(),
+                      .drawn = bytes()});
+      if (random.chance(0.1)) account.forget_quota();
+    }
+  }
 }
 
 TEST_CASE("the file of the reserve is taken over, and has the size that it could get") {
