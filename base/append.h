@@ -1,5 +1,5 @@
-// Writes at the end of a string without a call. Most of what a command writes is a few bytes, for which the calls of
-// std::string::append and memcpy cost more than the copy.
+// Inline functions that append to a string. Commands mostly append a few bytes, and calling std::string::append or
+// memcpy would cost more than the copy itself.
 #pragma once
 
 #include <bit>
@@ -23,7 +23,7 @@ namespace cairn {
 
 inline bool has_spare(const std::string& out, size_t bytes) { return bytes <= out.capacity() - out.size(); }
 
-// The string gets so many more bytes, which the caller fills. As with any growth, views into it may end.
+// Appends `bytes` uninitialized bytes and returns a pointer to them. This may invalidate views into the string.
 [[gnu::always_inline]] inline char* extend(std::string& out, size_t bytes) {
   const size_t size = out.size();
   if (!has_spare(out, bytes)) [[unlikely]]
@@ -32,7 +32,7 @@ inline bool has_spare(const std::string& out, size_t bytes) { return bytes <= ou
   return out.data() + size;
 }
 
-// These write at `out`, which has room, and return the end of what they have written.
+// The write_* functions write to `out`, which must be large enough, and return the position after the written bytes.
 template <class T>
 inline char* write_fixed(char* out, T value) {  // little endian
   std::memcpy(out, &value, sizeof value);
@@ -75,7 +75,8 @@ inline char* write_varint(char* out, uint64_t value) {
   return out + 1;
 }
 
-[[gnu::always_inline]] inline char* write_bytes(char* out, std::string_view bytes) {  // behind their length
+// Writes the length as a varint, followed by the bytes.
+[[gnu::always_inline]] inline char* write_bytes(char* out, std::string_view bytes) {
   return write_raw(write_varint(out, bytes.size()), bytes);
 }
 inline size_t written_bytes(std::string_view bytes) { return varint_bytes(bytes.size()) + bytes.size(); }

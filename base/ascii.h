@@ -1,4 +1,4 @@
-// Letter case of names in protocols.
+// Case conversion for command names and other protocol keywords.
 #pragma once
 
 #include <string>

@@ -8,8 +8,8 @@
 
 namespace cairn {
 
-// The body runs only while somebody waits in resume(), so the two never race, and a simulated life stays repeatable.
-// Each body has thread-local variables of its own. Thread safety: one thread at a time.
+// The body runs only while its caller blocks in resume(), so the two never race and simulation runs stay deterministic.
+// Each body has its own thread-local variables. Only one thread may use a coroutine at a time.
 class Coroutine {
  public:
   virtual ~Coroutine() = default;  // Requires: the body has returned.

@@ -96,7 +96,8 @@ std::string encode_fields(uint8_t format, const T& value) {
   return std::move(writer.out);
 }
 
-// None: another format, or too few bytes. Further bytes are those of a later version.
+// Returns nullopt if the format differs or the input is truncated. Ignores trailing bytes, which newer versions may
+// add.
 template <class T>
 std::optional<T> decode_fields(uint8_t format, std::string_view bytes) {
   FieldReader reader{Decoder(bytes)};

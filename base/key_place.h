@@ -1,4 +1,4 @@
-// Where a key is.
+// The keyspace, slot and database of a key, and the bit layout of keyspace ids.
 #pragma once
 
 #include <cstdint>
@@ -10,29 +10,30 @@ namespace cairn {
 // The id of a keyspace is a serial number, with bits that tell its sharding, its protocol and whether it has a
 // retention. `default` has 0, whatever its sharding is.
 inline constexpr uint32_t kRetentionKeyspace = 1U << 25;
-inline constexpr uint32_t kProtocolUnit = 1U << 26;  // three bits: a consensus::Protocol
+inline constexpr uint32_t kProtocolUnit = 1U << 26;  // The lowest of three bits that hold a consensus::Protocol.
 inline constexpr uint32_t kWholeKeyspace = 1U << 29, kOrderedKeyspace = 1U << 30;
-inline constexpr uint32_t kCompoundKeyspace = kWholeKeyspace | kOrderedKeyspace;  // it is neither whole nor ordered
-// In row keys only: the id stands for a database of `default`.
+// Both bits together mean compound sharding.
+inline constexpr uint32_t kCompoundKeyspace = kWholeKeyspace | kOrderedKeyspace;
+// Used only in row keys. It marks an id that denotes a numbered database of the keyspace `default`.
 inline constexpr uint32_t kDatabaseOfDefault = 1U << 31;
 constexpr uint32_t serial_of(KeyspaceId keyspace) { return keyspace.value & (kRetentionKeyspace - 1); }
 constexpr bool has_retention(KeyspaceId keyspace) {
   return (keyspace.value & (kDatabaseOfDefault | kRetentionKeyspace)) == kRetentionKeyspace;
 }
 constexpr bool is_default(KeyspaceId keyspace) { return keyspace.value == 0; }
-// 0 for the sharding hash, and for `default`.
+// Returns the bits that encode the sharding mode. They are 0 for hash sharding and for `default`.
 constexpr uint32_t sharding_bits(KeyspaceId keyspace) { return keyspace.value & ~(kWholeKeyspace - 1); }
 constexpr bool is_ordered(KeyspaceId keyspace) { return sharding_bits(keyspace) == kOrderedKeyspace; }
-// It has slots like a hash keyspace, and the keys of one tag lie in their order.
+// A compound keyspace hashes tags to slots, and stores the keys that share a hash tag in sorted order.
 constexpr bool is_compound(KeyspaceId keyspace) { return sharding_bits(keyspace) == kCompoundKeyspace; }
 // Holds the positions of SCANs in ordered and compound keyspaces. No client can select it.
 inline constexpr KeyspaceId kCursorKeyspace{kWholeKeyspace};
 
-// sharding::RangeMap finds its range; in an ordered keyspace together with the key.
+// What sharding::RangeMap needs to find the range of a key. In an ordered keyspace it also needs the key itself.
 struct KeyPlace {
   KeyspaceId keyspace;
-  uint16_t slot = 0;     // of hash keyspaces
-  uint8_t database = 0;  // in `default`, if its sharding is whole
+  uint16_t slot = 0;     // The hash slot, if the keyspace has slots.
+  uint8_t database = 0;  // The database number, if the keyspace is an unsharded `default`.
   // The command may use keys of any slot. So only a range that has all keys of the keyspace may run it.
   bool needs_all_keys = false;
 

@@ -109,14 +109,15 @@ void MemoryBudget::begin(Waiting work) {
   work.start(std::move(reservation));
 }
 
-// Replies are resident. A turn may not have touched its memory yet, so it does not count as a part of `bytes`.
+// Unread replies are already included in `bytes`, so they are added back to the limit. The working memory of commands
+// is not, because they may not have touched their pages yet.
 void MemoryBudget::set_resident(uint64_t bytes) {
   const uint64_t most = total_ + total_ / 16;
   turns_and_replies_max_ = account(MemoryConsumer::kConnections).reserved + most - std::min(most, bytes);
 }
 
-// What the block cache yields and what commands have freed stays resident for a while, so it is not free at once. So a
-// turn or reply that ends lowers the limit, and leaves no room before the next measurement.
+// Returns the bytes that can be allocated right now. Memory that the block cache or a command has freed stays resident
+// for a while, so it counts as available only after the next measurement.
 uint64_t MemoryBudget::left_at_once() const {
   const uint64_t most = turns_and_replies_max_;
   return std::min(left(), most - std::min(most, turns_and_replies()));
@@ -156,7 +157,7 @@ void MemoryBudget::await_turn(uint64_t bytes, Start start) {
   waiting_turns_ = turns_.size();
 }
 
-// A command that has to wait again does so until the next call.
+// Visits each waiting command at most once, so that a command that queues itself again cannot cause an endless loop.
 void MemoryBudget::admit_turns() {
   for (size_t waited = turns_.size(); waited > 0 && !turns_.empty(); --waited) {
     MemoryReservation turn;
@@ -174,7 +175,8 @@ void MemoryBudget::admit_turns() {
 
 void MemoryBudget::fail_stalled_turns(Instant now) {
   if (std::exchange(turns_moved_, false) || turns_.empty()) turns_moved_at_ = now;
-  // What fits need not share the fate of a command in front that waits to be alone.
+  // The head of the queue may be a huge command that needs all others to finish. After a second without progress,
+  // smaller commands that fit may overtake it, so that they do not time out with it.
   constexpr Duration kPassedAfter = kSecond;
   if (now < turns_moved_at_ + kPassedAfter) return;
   std::vector<std::pair<Start, MemoryReservation>> passing;

@@ -1,4 +1,4 @@
-// The ledger of a node's memory (docs/operating/hardware.md).
+// Accounts for a node's memory, and enforces the setting memory.budget (docs/operating/hardware.md).
 #pragma once
 
 #include <array>
@@ -28,7 +28,7 @@ enum class MemoryConsumer : uint8_t {
   kTransactions,
   kBackups,
   kConnections,
-  kOther,  // What the process holds beside all of the above: code, stacks, replicas, and gaps between allocations.
+  kOther,  // The rest of the process: code, stacks, replica objects and allocator fragmentation.
 };
 // The names that metrics and errors use, in the order of MemoryConsumer.
 inline constexpr std::array<std::string_view, 13> kMemoryConsumerNames{
@@ -37,8 +37,7 @@ inline constexpr std::array<std::string_view, 13> kMemoryConsumerNames{
 
 class MemoryBudget;
 
-// Memory that one piece of work has taken from a MemoryBudget, until this object ends. Thread safety: one thread at a
-// time, any.
+// Holds bytes of a MemoryBudget, and returns them in its destructor. Any thread may use it, but only one at a time.
 class MemoryReservation {
  public:
   MemoryReservation() = default;
@@ -53,8 +52,8 @@ class MemoryReservation {
 
   std::shared_ptr<MemoryBudget> budget_;
   MemoryConsumer consumer_ = MemoryConsumer::kOther;
-  bool admitted_ = false;  // MemoryBudget::admit() has made it.
-  bool is_turn_ = false;   // MemoryBudget::grow_turn() or await_turn() has made it.
+  bool admitted_ = false;  // True if MemoryBudget::admit() created this reservation.
+  bool is_turn_ = false;   // True if this is the working memory of a command. See MemoryBudget::grow_turn().
   uint64_t bytes_ = 0;
 };
 
@@ -71,40 +70,45 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
   static constexpr uint64_t kSmallBytes = 1U << 20;  // A reservation up to this size is never refused.
 
-  // A turn that is alone gets so much whatever the budget has left, so that the longest string can be read and written.
+  // A command that competes with no other gets this much even if the budget is exhausted. Otherwise a small node could
+  // never read or write a string of the maximum size.
   static constexpr uint64_t kLoneTurnBytes = 100U << 20;
-  static constexpr Duration kTurnWaitMax = 10 * kSecond;  // When no turn has begun for so long, all waiting ones fail.
+  // If no waiting command has been granted memory for this long, all waiting commands fail.
+  static constexpr Duration kTurnWaitMax = 10 * kSecond;
 
   // `cache_yields` is false if the block cache has a fixed size. It then counts like any other consumer.
   explicit MemoryBudget(uint64_t total, bool cache_yields = true, uint64_t lone_turn_bytes = kLoneTurnBytes)
       : total_(total), lone_turn_bytes_(lone_turn_bytes), cache_yields_(cache_yields) {}
-  static MemoryBudget& or_unlimited(MemoryBudget* budget);  // `budget` is null where a part runs without a node.
+  // Returns `budget`, or an unlimited one if it is null, as in tools and tests that run without a node.
+  static MemoryBudget& or_unlimited(MemoryBudget* budget);
 
   uint64_t total() const { return total_; }
   uint64_t used(MemoryConsumer consumer) const;
   uint64_t used() const;       // The memory of all consumers.
-  uint64_t committed() const;  // The same without a block cache that yields.
-  // What the block cache may hold. A sixteenth of the budget stays free for what grows between two measurements.
+  uint64_t committed() const;  // Like used(), but excludes the block cache if that shrinks on demand.
+  // Returns the bytes that are not committed, which the block cache may use. A sixteenth of the budget is held back,
+  // because consumers grow between two measurements.
   uint64_t left() const;
   bool exhausted() const { return committed() >= total_; }
   uint64_t waits(MemoryConsumer consumer) const { return account(consumer).waits; }
   uint64_t refusals(MemoryConsumer consumer) const { return account(consumer).refusals; }
 
   void set_measured(MemoryConsumer consumer, uint64_t bytes) { account(consumer).measured = bytes; }
-  // Tells the resident memory of the process, with what is freed and not yet given back to the system.
+  // Records the resident set size of the process, which includes freed memory that the allocator still holds.
   void set_resident(uint64_t bytes);
-  // Makes `reservation` hold `bytes`, whether or not the budget has room.
+  // Resizes `reservation` to `bytes`, even if that exceeds the budget.
   void reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes);
-  // The same if there is room. False: the reservation is unchanged, and the work has to end with refuse().
-  // Up to `granted_bytes` are never refused.
+  // Like reserve(), but returns false and changes nothing if the budget is too small. The caller must then fail with
+  // the error from refuse(). A reservation of up to `granted_bytes` always succeeds.
   bool try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
                    uint64_t granted_bytes = kSmallBytes);
   // Counts a refusal, and returns its error without the leading '-'.
   std::string refuse(MemoryConsumer consumer);
 
-  // Work that needs only a thread to end may wait for memory instead. `start` runs inside this call if there is room,
-  // and else inside a later admit_waiting(), in the order of arrival. Such work holds a sixteenth of the budget at
-  // most, but two pieces may always run. These three are for the node's event loop only.
+  // Queues work until memory is available, instead of refusing it. Only work that finishes without waiting for a client
+  // may use this, such as a disk read. `start` runs at once if there is memory, or else in a later admit_waiting(), in
+  // FIFO order. Admitted work is limited to a sixteenth of the budget, but two jobs may always run. Call these three
+  // functions only on the event loop.
   using Start = std::move_only_function<void(MemoryReservation)>;
   void admit(MemoryConsumer consumer, uint64_t bytes, Start start);
   void admit_waiting();
@@ -114,21 +118,23 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
     waiting_turns_ = 0;
   }
 
-  // A turn is the reservation of a command whose size shows only while it runs (WorkMemory). Turns share what is left
-  // with the replies that clients have not read yet. A turn is alone if there is no other, and those replies take at
-  // most an eighth of the budget.
+  // A "turn" is the working memory of one running command, which grows as the command builds its result (see
+  // WorkMemory). Turns compete for the free budget with replies that clients have not read yet. A turn is "alone" if no
+  // other turn exists and those replies take at most an eighth of the budget.
   enum class Growth : uint8_t {
     kGranted,
-    kMustWait,  // The command has to give up what it has built, and to call await_turn().
-    kTooLarge,  // The turn is alone, so waiting cannot help.
+    kMustWait,  // The command must discard its partial result, call await_turn(), and run again.
+    kTooLarge,  // No other command holds memory, so waiting would not help.
   };
   Growth grow_turn(MemoryReservation& turn, uint64_t bytes);
-  // `start` runs inside a later admit_waiting(), in the order of arrival, and gets a turn of about so many bytes. If it
-  // gets an empty one, from fail_stalled_turns(), the command has to end with refuse(). For the event loop only.
+  // Queues a command that waits for working memory. A later admit_waiting() calls `start`, in FIFO order, with a
+  // reservation of about `bytes`. An empty reservation means that the wait timed out, and the command must fail with
+  // refuse(). Call this only on the event loop.
   void await_turn(uint64_t bytes, Start start);
   void fail_stalled_turns(Instant now);
   bool has_waiting_turns() const { return waiting_turns_ > 0; }
-  // Reserves for a reply that another node has built. False: there is no room, and other replies hold an eighth.
+  // Reserves memory for a reply that arrives from another node. Returns false if it does not fit and other replies
+  // already hold an eighth of the budget.
   bool try_reserve_reply(MemoryReservation& reservation, uint64_t bytes);
 
   // Returns a description of a violated invariant, or null if all hold. The simulator calls this after every iteration
@@ -152,7 +158,7 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   }
   bool has_room_for(MemoryConsumer consumer, uint64_t bytes) const;
   void begin(Waiting work);
-  uint64_t share() const;  // What a consumer may always reserve.
+  uint64_t share() const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
   uint64_t left_at_once() const;
   uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
   bool is_alone(const MemoryReservation& turn) const;
@@ -163,14 +169,14 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   const uint64_t total_, lone_turn_bytes_;
   const bool cache_yields_;
   std::array<Account, kMemoryConsumerNames.size()> accounts_;
-  std::atomic<uint64_t> admitted_ = 0;  // The number of living reservations that admit() has made.
+  std::atomic<uint64_t> admitted_ = 0;  // The number of reservations from admit() that have not been released.
   std::deque<Waiting> waiting_;
-  std::atomic<uint64_t> turn_bytes_ = 0;     // The sum of all turns.
+  std::atomic<uint64_t> turn_bytes_ = 0;     // The working memory of all running commands.
   std::atomic<uint64_t> waiting_turns_ = 0;  // The size of `turns_`, for other threads.
-  // Turns and replies may grow to so much before the resident memory is measured again.
+  // The limit for working memory plus unread replies, until the resident set size is measured again.
   std::atomic<uint64_t> turns_and_replies_max_ = kUnlimited;
   std::deque<Waiting> turns_;
-  bool turns_moved_ = false;  // A waiting turn has begun since the last call of fail_stalled_turns().
+  bool turns_moved_ = false;  // A waiting command was granted memory since the last fail_stalled_turns().
   Instant turns_moved_at_ = 0;
 };
 

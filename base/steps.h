@@ -9,7 +9,7 @@ inline uint64_t& steps_of_thread() {
   static constinit thread_local uint64_t steps = 0;
   return steps;
 }
-// A step is one look at one row, whether it is live, deleted or in a copy.
+// Counts one visit of a row, whether the row is live, deleted or cached.
 inline void count_step() { ++steps_of_thread(); }
 
 }  // namespace cairn

@@ -1,4 +1,4 @@
-// A number of bytes that counts in a shared sum for as long as its owner lives.
+// Adds a byte count to a shared total, and subtracts it again in the destructor.
 #pragma once
 
 #include <atomic>
@@ -8,7 +8,7 @@
 
 namespace cairn {
 
-// Thread safety: one thread at a time; the sum: any.
+// Only one thread may use an object at a time. Any thread may read the total.
 class TempBytes {
  public:
   TempBytes() = default;
@@ -27,7 +27,7 @@ class TempBytes {
   }
 
  private:
-  std::shared_ptr<std::atomic<uint64_t>> sum_;  // null: nobody asks
+  std::shared_ptr<std::atomic<uint64_t>> sum_;  // Null if the bytes are not tracked.
   uint64_t bytes_ = 0;
 };
 

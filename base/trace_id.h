@@ -1,4 +1,4 @@
-// The name under which all nodes note the steps of one traced command.
+// The id under which all nodes record the steps of one traced command.
 #pragma once
 
 #include <cstdint>

@@ -2,12 +2,12 @@
 
 namespace cairn {
 
-// The turn grows in steps, so that few rows have to ask the budget.
+// Reserves more than is needed now, so that most rows need no call to the shared budget.
 bool WorkMemory::grow() {
   const uint64_t bytes = needed();
   if (bytes <= turn_.bytes()) return true;
   growth_ = budget_.grow_turn(turn_, bytes + kUncountedBytes);
-  wanted_ = bytes + bytes / 2;  // Each run gets much further than the one before, so there are few.
+  wanted_ = bytes + bytes / 2;  // Growing by half keeps the number of retries small.
   return !lacks();
 }
 

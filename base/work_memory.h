@@ -9,20 +9,21 @@
 
 namespace cairn {
 
-// Once a function has returned false, the run lacks memory. It should stop soon, and its result is void.
-// Thread safety: one thread at a time, any.
+// Once a function returns false, the command is out of memory: it should stop soon, and its result is discarded. Only
+// one thread may use an object at a time.
 class WorkMemory {
  public:
-  static constexpr uint64_t kUncountedBytes = 256U << 10;  // A run that needs no more takes no turn.
+  // A command that needs at most this much makes no reservation.
+  static constexpr uint64_t kUncountedBytes = 256U << 10;
 
   explicit WorkMemory(MemoryBudget* budget) : budget_(MemoryBudget::or_unlimited(budget)) {}
 
-  // A run begins. It keeps the turn that this object has.
+  // Resets the counts for a new execution of a command, but keeps the current reservation.
   void begin() {
     reply_ = elements_ = effects_ = 0;
     growth_ = MemoryBudget::Growth::kGranted;
   }
-  // A reply is copied once when it grows, and once on its way to the client.
+  // A reply counts twice, because it is copied when its buffer grows and again when it is sent.
   bool set_reply(uint64_t bytes) {
     reply_ = 2 * bytes;
     return fits();
@@ -39,7 +40,8 @@ class WorkMemory {
 
   bool lacks() const { return growth_ != MemoryBudget::Growth::kGranted; }
   bool must_wait() const { return growth_ == MemoryBudget::Growth::kMustWait; }
-  uint64_t wanted_bytes() const { return wanted_; }  // What the next run should wait for. Requires: must_wait().
+  // Returns the bytes to wait for before the command runs again. Requires: must_wait().
+  uint64_t wanted_bytes() const { return wanted_; }
   std::string refuse() const { return budget_.refuse(MemoryConsumer::kCommands); }
   MemoryBudget& budget() const { return budget_; }
   MemoryReservation& turn() { return turn_; }

@@ -12,7 +12,7 @@ bool has_only(std::string_view text, std::string_view marks) {
   return !text.empty() && std::ranges::all_of(text, allowed);
 }
 
-// Nothing in it needs an escape, and it has no room for a password.
+// Accepts only URLs that need no escaping, which also rules out an embedded password.
 bool is_bucket_url(std::string_view url) {
   if (!url.starts_with("http://") && !url.starts_with("https://")) return false;
   url.remove_prefix(url.find("//") + 2);

@@ -13,7 +13,7 @@ namespace cairn::config {
 struct BackupSettings {
   std::string stores;  // see parse_stores()
   std::string credentials_file, ca_file, key_file;
-  uint64_t bytes_per_second = 64U << 20;  // that this node uploads; 0: no limit
+  uint64_t bytes_per_second = 64U << 20;  // Limits this node's upload rate. 0 means no limit.
 };
 
 struct NamedStore {
@@ -21,6 +21,6 @@ struct NamedStore {
   std::string place;  // an absolute path, or http[s]://HOST[:PORT]/BUCKET[/PREFIX]; no slash at its end
   bool is_directory() const { return place.starts_with('/'); }
 };
-Result<std::vector<NamedStore>> parse_stores(std::string_view text);  // of NAME=PLACE items
+Result<std::vector<NamedStore>> parse_stores(std::string_view text);  // Parses a list of NAME=PLACE items.
 
 }  // namespace cairn::config

@@ -24,7 +24,7 @@ std::string variable_of(std::string_view key) {
   return name;
 }
 
-// A variable that is meant for us.
+// An environment variable that Cairn recognizes.
 struct Variable {
   const KeySpec* key = nullptr;
   bool file = false;  // names a file that has the value
@@ -47,8 +47,8 @@ std::string letters_of(std::string_view name) {
   return out;
 }
 
-// Others name their variables so, too (CAIRN_SEED; CAIRN_PORT in a Kubernetes that has a service `cairn`): an unknown
-// one is an error only if it looks like one of ours.
+// Other programs also use the prefix: Kubernetes sets CAIRN_PORT for a service named `cairn`. So an unknown variable is
+// an error only if it looks like a misspelled setting.
 void judge_unknown(NodeConfig& config, const std::string& name, const std::map<std::string, Variable>& known) {
   std::vector<std::string> names;
   std::string meant;
@@ -61,7 +61,7 @@ void judge_unknown(NodeConfig& config, const std::string& name, const std::map<s
   constexpr size_t kSlips = 2;
   if (meant.empty() && distance > kSlips && name.find("__", kPrefix.size()) != std::string::npos) {
     for (const std::string& candidate : names) {
-      if (name.starts_with(candidate)) meant = candidate;  // spelt out at length
+      if (name.starts_with(candidate)) meant = candidate;  // A known name with extra characters.
     }
   }
   if (meant.empty() && (distance <= kSlips || name.find("__", kPrefix.size()) != std::string::npos)) meant = near;
@@ -69,7 +69,7 @@ void judge_unknown(NodeConfig& config, const std::string& name, const std::map<s
   doubt(config, invalid("environment " + visible(name), "no key has this variable; the nearest one is " + meant));
 }
 
-// What NAME_FILE says of a secret: the first line of the file that it names.
+// Handles a NAME_FILE variable: sets the secret to the first line of that file.
 Result<void> take_file(NodeConfig& config, std::string_view key, const std::string& path, const std::string& where) {
   bool marked = false;
   const auto text = read_text(path, &marked);
@@ -79,7 +79,8 @@ Result<void> take_file(NodeConfig& config, std::string_view key, const std::stri
   const std::string first = text->substr(0, text->find('\n'));
   if (first.empty()) doubt(config, invalid(where, file + "begins with an empty line"));
   CAIRN_TRY_VOID(set_key(config, key, first, where));
-  // Earlier versions take the mark for a part of the secret. Their nodes, and clients that do the same, stay welcome.
+  // Earlier versions treated a byte order mark as part of the secret. Accept that form as the second secret, so that
+  // older nodes and their clients can still authenticate.
   const KeySpec* second = find_key(std::string(key) + "_second");
   if (!marked || second == nullptr || !second->text_of(config).empty()) return {};
   return set_key(config, second->name, std::string(kByteOrderMark) + first, where + ", with its byte order mark");

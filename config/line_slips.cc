@@ -29,8 +29,8 @@ std::string_view comment_of(std::string_view line) {
   return begin == kNowhere ? "" : line.substr(begin);
 }
 
-// `head` is a comment up to a colon, and begins with a word. A key of a group follows that word behind its indentation.
-// A key or group of the top level sticks to it. Empty: `head` ends in neither.
+// Returns the setting name at the end of `head`, a comment up to a colon, or an empty string. After a lost newline, a
+// nested key follows the comment after its indentation, and a top-level key follows without a space.
 std::string swallowed_name(std::string_view head, const std::string& group, bool opens_block) {
   const size_t begin = head.find_last_not_of(kKeyLetters) + 1;
   const std::string word(head.substr(begin));

@@ -1,4 +1,5 @@
-// Slips by which one line of a configuration swallows another, and which YAML or its parser forgives. Inside config/.
+// Detects typos that are valid YAML but hide a setting, such as an unclosed quote or a lost newline. Internal to
+// config/.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +15,11 @@ enum class ValueEnd : uint8_t { kInItsLine, kOpenQuote, kContinued };
 ValueEnd end_of_value(std::string_view written, std::string_view parsed);
 
 struct KeyInComment {
-  size_t line = 0;   // from 0
-  std::string name;  // of a key or a group
+  size_t line = 0;   // The zero-based line number.
+  std::string name;  // The name of the setting or section.
 };
-// The keys that follow the text of a comment in the way that they do when the line end between them is lost. A key that
-// is commented out, or that a sentence mentions, is not among them.
+// Finds settings that ended up at the end of a comment because a newline was lost. Ignores settings that are
+// deliberately commented out, or merely mentioned in a sentence.
 std::vector<KeyInComment> keys_in_comments(const std::vector<std::string>& lines);
 
 }  // namespace cairn::config

@@ -31,14 +31,15 @@ void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
   NodeSettings& node = config.node;
   storage::TabletStoreOptions& store = node.store;
   cap("storage.memtable_budget_bytes", store.memtable_budget_bytes, 8);
-  // A stated size of all memtables wins over the budget for a single one too.
+  // If the total memtable size is configured explicitly, the budget does not cap a single memtable either.
   if (!config.is_stated("storage.memtable_budget_bytes")) cap("storage.memtable_bytes", store.memtable_bytes, 16);
   cap("storage.hot_row_bytes", store.hot_row_bytes, 64);
   cap("storage.log_budget_bytes", node.log_budget_bytes, 2);  // A node that starts holds its log in memory.
   store.due_rows_bytes = std::min(store.due_rows_bytes, budget / 32);
   store.machine_memory_bytes = std::min(machine.bytes, machine.limit_bytes);
 
-  // Stated sizes may ask for more than the budget has. All other consumers then keep a quarter of it.
+  // Explicit sizes may exceed the budget. It is then raised, so that the other consumers keep a quarter of the
+  // original.
   const uint64_t fixed =
       config.fixed_cache_bytes + storage::kMemtableLimit * store.memtable_budget_bytes + store.hot_row_bytes;
   node.memory_budget_bytes = std::max(budget, fixed + budget / 4);

@@ -1,4 +1,4 @@
-// Where values come from, one function each. Inside config/: load() puts them together.
+// Reads settings from the file, the environment and flags. load() combines them. Internal to config/.
 #pragma once
 
 #include <string>
@@ -14,13 +14,14 @@ inline constexpr std::string_view kDefault = "default";  // the origin of a valu
 
 using Settings = std::vector<std::pair<std::string, std::string>>;  // name, value
 
-// kInvalidArgument: "WHERE: WHAT".
+// Returns a kInvalidArgument error with the message "WHERE: WHAT".
 Error invalid(std::string_view where, std::string_view what);
-// For an error of invalid() that earlier versions did not see: load() decides whether it is one.
+// Records a mistake that earlier versions accepted. load() decides whether to reject the configuration for it.
 void doubt(NodeConfig& config, const Error& error);
 bool is_group(std::string_view name);  // Some key begins with `name` and a dot.
 Error unknown_key(std::string_view where, std::string_view name);
-// The one of `names` that differs least from `name`; letter case and `-` for `_` do not count. `distance`: letters.
+// Returns the entry of `names` closest to `name`, and sets `distance` to their edit distance. Ignores letter case, and
+// treats `-` as `_`.
 std::string nearest(std::string_view name, const std::vector<std::string>& names, size_t& distance);
 
 Result<void> read_file(NodeConfig& config, const std::string& path);

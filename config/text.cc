@@ -47,7 +47,8 @@ void append_utf8(std::string& out, uint32_t code) {
   for (int i = more - 1; i >= 0; --i) out += static_cast<char>(0x80 | (code >> (6 * i) & 0x3F));
 }
 
-// Text that is no UTF-16 stays. Without a mark, UTF-16 shows by the empty half of its first character.
+// Converts UTF-16 to UTF-8, and returns other text unchanged. Without a byte order mark, a zero byte in the first
+// character indicates UTF-16.
 std::string from_utf16(std::string bytes) {
   const bool marked = bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
   if (!marked && (bytes.size() < 2 || (bytes[0] == '\0') == (bytes[1] == '\0'))) return bytes;
@@ -74,7 +75,7 @@ bool is_blank(uint32_t code) {
   return code == 0xA0 || code == 0x1680 || (code >= 0x2000 && code <= 0x200A) || code == 0x202F || code == 0x205F ||
          code == 0x3000;
 }
-// Not the joiners U+200C and U+200D: words and emoji have them.
+// Excludes the joiners U+200C and U+200D, which are legitimate in some scripts and in emoji.
 bool is_invisible(uint32_t code) {
   return (is_control(code) && code != '\t' && code != '\n') || code == 0xAD || code == 0x200B || code == 0x200E ||
          code == 0x200F || (code >= 0x2028 && code <= 0x202E) || (code >= 0x2060 && code <= 0x2069) || code == 0xFEFF;

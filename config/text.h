@@ -1,4 +1,4 @@
-// Text that people typed: files in the encodings that editors save, and characters that nobody sees.
+// Handles hand-edited text: the encodings that editors save, and invisible characters.
 #pragma once
 
 #include <string>
@@ -8,22 +8,21 @@
 
 namespace cairn::config {
 
-// `text` in one line: line ends, other control characters and bytes that are not UTF-8 are written as \n, \x1b, \u2028.
-// For messages and log lines that hold what somebody else has chosen.
+// Escapes newlines, control characters and invalid UTF-8 (as \n, \x1b, \u2028), so that untrusted text is safe to put
+// into one line of a message or log.
 std::string visible(std::string_view text);
 
 inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
-// A small text file as UTF-8 without a byte order mark, lines ended by \n only. Takes UTF-8 and UTF-16.
-// The error says why it cannot be read, without the path. Bytes that are not UTF-8 stay. `marked`: set if
-// kByteOrderMark was there.
+// Reads a small UTF-8 or UTF-16 file, and returns UTF-8 with \n line endings and no byte order mark. Invalid UTF-8 is
+// kept, and errors omit the path. Sets `*marked` if the file began with kByteOrderMark.
 Result<std::string> read_text(const std::string& path, bool* marked = nullptr);
 
 // Place of the first byte that is not UTF-8; npos: there is none.
 size_t first_not_utf8(std::string_view text);
 
-// The first character that looks like a blank, or like nothing, and is neither: "a no-break space (U+00A0)"; `bytes`
-// are the character's. Empty: there is none.
+// Describes the first invisible or space-like Unicode character, as in "a no-break space (U+00A0)", and sets `bytes` to
+// it. Returns an empty string if there is none.
 std::string odd_blank(std::string_view text, std::string_view& bytes);
 
 // True: `text` begins or ends with a typographic quotation mark, as word processors put it for " and '.

@@ -1,4 +1,4 @@
-// Values as people write them, and back.
+// Parses and formats setting values, such as sizes, durations and addresses.
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -50,10 +50,11 @@ bool is_host(std::string_view host) {
     if (part.size() == rest.size()) break;
     rest.remove_prefix(part.size() + 1);
   }
-  return parts == 4 || host.starts_with("127.") || host == "0";  // 127.1 is used; other short forms are slips
+  // Forms like 127.1 are common. Other short addresses are probably typos.
+  return parts == 4 || host.starts_with("127.") || host == "0";
 }
 
-// What is_address() asks of all but the host.
+// Checks the form HOST:PORT, without validating the host name.
 bool has_port(std::string_view text) {
   const size_t colon = text.rfind(':');
   if (colon == std::string_view::npos || colon == 0) return false;

@@ -17,7 +17,7 @@ constexpr const char* kNeedsQuotes = ", which means something in YAML: put the v
 
 std::string in_quotes(std::string_view name) { return "`" + visible(name) + "`"; }
 
-// What is wrong with a line that the parser stumbled over, or that misled it. Empty: nothing that we know.
+// Describes a common YAML mistake in the line, or returns an empty string if it recognizes none.
 std::string mistake_in(const std::string& line) {
   const size_t begin = line.find_first_not_of(" \t");
   if (begin == std::string::npos || line[begin] == '#') return "";
@@ -38,7 +38,7 @@ std::string mistake_in(const std::string& line) {
 
 // Where the content of a document begins.
 struct Document final : YAML::EventHandler {
-  int line = -1;  // it is empty
+  int line = -1;  // Stays -1 for an empty document.
   void see(const YAML::Mark& mark) { line = line < 0 ? mark.line : line; }
   void OnDocumentStart(const YAML::Mark&) override {}
   void OnDocumentEnd() override {}
@@ -80,9 +80,9 @@ class File {
  private:
   std::string line(std::ptrdiff_t number) const { return path_ + ":" + std::to_string(number + 1); }
 
-  // Only the first document is read.
+  // Reports further YAML documents in the file, because only the first one is read.
   void look_behind() {
-    constexpr int kDocumentsMax = 16;  // the parser finds documents without end behind a comma that it does not expect
+    constexpr int kDocumentsMax = 16;  // After an unexpected comma, the parser would yield documents forever.
     const auto more = [&](int at) { doubt(config_, invalid(line(at), "a second document is here, and is not read")); };
     std::istringstream in(text_);
     try {
@@ -108,7 +108,8 @@ class File {
     }
   }
 
-  // A value that swallows keys is an error even for a node that has run with it, because those keys are not in effect.
+  // Rejects a value that continues over later settings. This applies even to a node that has run with the file before,
+  // because those settings are silently ignored.
   Result<void> check_ends_in_its_line(const YAML::Node& value, const std::string& name) {
     const YAML::Mark mark = value.Mark();
     if (mark.line < 0 || static_cast<size_t>(mark.line) >= lines_.size()) return {};
@@ -127,7 +128,7 @@ class File {
 
   Error explain(const YAML::Exception& error) const {
     const auto stumbled = static_cast<size_t>(std::max(error.mark.line, 0));
-    std::vector<size_t> order(lines_.size());  // the cause is where the parser stumbles, or before
+    std::vector<size_t> order(lines_.size());  // The mistake is on the line that the parser reports, or earlier.
     std::iota(order.begin(), order.end(), 0);
     if (stumbled < order.size()) std::rotate(order.begin(), order.begin() + static_cast<long>(stumbled), order.end());
     for (const size_t i : order) {
@@ -181,7 +182,7 @@ class File {
 
   Result<void> take(const KeySpec& key, const YAML::Node& value, int at) {
     const std::string name(key.name), where = line(at);
-    // The file is read first, so whatever has an origin has it from the file.
+    // The file is the first source, so a setting that already has a value is a duplicate.
     if (config_.origins[name] != kDefault) return invalid(where, in_quotes(name) + " stands here for the second time");
     if (value.IsSequence() && key.several) {
       std::string all;
@@ -210,7 +211,7 @@ class File {
     return invalid(line(at), in_quotes(key.name) + why + "; allowed: " + std::string(key.range));
   }
 
-  // Why the text is probably not what its author sees.
+  // Returns warnings for a value that probably differs from what its author intended.
   std::vector<std::string> doubts_about(const YAML::Node& value, int at) const {
     const std::string& text = value.Scalar();
     const bool plain = value.Tag() == "?";
@@ -234,7 +235,7 @@ class File {
     return found;
   }
 
-  // What a value begins with on the line of its key; '\0': it is not there.
+  // Returns the first character of the value on line `at`, or '\0' if the line has no value.
   char value_sign(int at) const {
     const std::string& text = lines_[static_cast<size_t>(at)];
     const size_t colon = text.find(": ");

@@ -16,7 +16,7 @@ EventRing::Record* EventRing::repeated(const ProtocolEvent& event, uint64_t time
     const ProtocolEvent& known = record.event;
     if (facts_of(known.kind).repeats_within_ms == 0) break;
     if (known.node != event.node) continue;
-    // Trees that are equal again, after a difference, are news.
+    // Merkle trees that match again after a difference get a new record.
     if (event.kind == Kind::kTreesEqual && known.kind != event.kind) break;
     if (known.kind == event.kind && known.term == event.term && std::string_view(known.why) == event.why &&
         (!of_other_range || known.first == event.first)) {

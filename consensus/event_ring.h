@@ -17,16 +17,17 @@ class EventRing {
   static constexpr size_t kCapacity = 64;
 
   struct Record {
-    ProtocolEvent event;  // of the last time
+    ProtocolEvent event;  // The latest occurrence.
     uint64_t seq = 0;     // from 1, without gaps
     uint64_t first_ms = 0, last_ms = 0;
     uint64_t count = 0;
   };
 
-  // An event that repeats itself is counted in its earlier record, unless one of a kind that never repeats lies in
-  // between. So an outage does not push out how it began.
+  // A repeated event only increments the count of its earlier record, unless a non-repeating kind of event came
+  // between. Otherwise the retries during an outage would evict the events that explain its cause.
   void add(const ProtocolEvent& event, uint64_t time_ms, uint64_t count = 1);
-  std::span<const Record> records() const { return records_ ? std::span(*records_) : std::span<Record>(); }  // by seq
+  // Returns the records, oldest first.
+  std::span<const Record> records() const { return records_ ? std::span(*records_) : std::span<Record>(); }
 
  private:
   Record* repeated(const ProtocolEvent& event, uint64_t time_ms);

@@ -14,7 +14,7 @@ inline constexpr std::array<std::string_view, 5> kProtocolNames{"raft", "multipa
 
 constexpr std::string_view to_string(Protocol protocol) { return kProtocolNames.at(static_cast<size_t>(protocol)); }
 
-// It is part of the id, because replicas start before their node has read any row of group 0.
+// The protocol is encoded in the keyspace id, because replicas start before their node has read the system range.
 constexpr Protocol protocol_of(KeyspaceId keyspace) {
   if ((keyspace.value & kDatabaseOfDefault) != 0) return Protocol::kRaft;
   return static_cast<Protocol>(keyspace.value % kWholeKeyspace / kProtocolUnit);

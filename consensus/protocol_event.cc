@@ -32,7 +32,7 @@ std::string term_text(Protocol protocol, Term term) {
   return (protocol == Protocol::kZab ? "epoch " : "term ") + std::to_string(term.value);
 }
 
-// Of a name in braces. "first key" is the number with that noun.
+// Expands one {placeholder} of an event's text. For example, "first key" gives the number `first` with the noun "key".
 std::string value_text(std::string_view name, const ProtocolEvent& event, Protocol protocol, uint64_t count) {
   if (name == "node") return "node " + std::to_string(event.node.value);
   if (name == "term") return term_text(protocol, event.term);

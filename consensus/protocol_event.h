@@ -70,7 +70,7 @@ struct ProtocolEvent {
     kSentToSite,
     kFetchedFromSite,
     kFilled,
-    // The remaining kinds are steps of a traced command, and never enter an EventRing. These tell its way.
+    // The remaining kinds are steps of a traced command, and never enter an EventRing. First, routing and execution:
     kReceived,
     kAnswered,
     kForwarded,
@@ -82,7 +82,7 @@ struct ProtocolEvent {
     kEvaluated,
     kReadFromDisk,
     kLeaseValid,
-    // Its entry in the log
+    // Replication of the command's log entry
     kAppended,
     kEntrySent,
     kOnDisk,
@@ -92,7 +92,7 @@ struct ProtocolEvent {
     kCommitSent,
     kApplied,
     kSuperseded,
-    // Its transaction across ranges
+    // Steps of a transaction across ranges
     kTransactionBegun,
     kLocked,
     kLocksTaken,
@@ -102,14 +102,14 @@ struct ProtocolEvent {
     kDecided,
     kResolved,
     kUnlocked,
-    // Its quorums
+    // Quorum reads and writes
     kCoordinates,
     kCopyOpened,
     kReplicaAsked,
     kRowSent,
     kReplicaAnswered,
     kQuorumMet,
-    // Its reads in storage
+    // Reads in the storage engine
     kMemtable,
     kSealedMemtable,
     kRowCache,
@@ -119,29 +119,31 @@ struct ProtocolEvent {
     kScan,
   };
   Kind kind = Kind::kLeaderLost;
-  NodeId node = {};  // the other one, where there is one
+  NodeId node = {};  // The peer involved, if any.
   Term term = {};
   LogIndex index = {};
-  const char* why = "";  // a literal
+  const char* why = "";  // The reason. It must be a string literal.
   uint64_t first = 0, second = 0;
 };
 
-inline constexpr uint64_t kUnknownCounter = ~uint64_t{0};  // of a zxid whose epoch began before the log
+// Stands for the counter of a zxid whose epoch began before the first retained log entry.
+inline constexpr uint64_t kUnknownCounter = ~uint64_t{0};
 
 // For `first` and `second`: a bit for each node up to 63. Bit 0 stands for all others.
 uint64_t node_bits(std::span<const Member> members);
 
-enum class Direction : uint8_t { kNone, kTo, kFrom };  // of the message between the replica and `node`
+// Whether the replica sent a message to ProtocolEvent::node or received one from it.
+enum class Direction : uint8_t { kNone, kTo, kFrom };
 
 struct EventKindFacts {
-  std::string_view name;  // in the admin API
+  std::string_view name;  // The name that the admin API shows.
   Direction direction = Direction::kNone;
   uint64_t repeats_within_ms = 0;  // the same event again within this time is only counted; 0: never
   std::string_view text;
 };
 EventKindFacts facts_of(ProtocolEvent::Kind kind);
 
-// A sentence without its subject, which is the replica. `count`: how often it has happened.
+// Describes an event that happened `count` times, as a sentence whose omitted subject is the replica.
 std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t count = 1);
 
 }  // namespace cairn::consensus

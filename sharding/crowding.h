@@ -1,4 +1,4 @@
-// How much a copy of a range shares its fate with the other copies. Pure.
+// Measures how many replicas of a range share a failure domain.
 #pragma once
 
 #include <compare>
@@ -6,12 +6,13 @@
 
 namespace cairn::sharding {
 
-// Counts the other copies in the zone and on the machine of one copy. Less is safer, and zones count first.
+// Counts the other replicas in the same zone and on the same machine as one replica. Lower is safer, and zones are
+// compared first.
 struct Crowding {
   size_t zone_mates = 0;
   size_t machine_mates = 0;
 
-  // Counts the copy on `other` for the copy on `node`. A node that names no zone or machine shares it with nobody.
+  // Counts the replica on `other` if it shares a zone or machine with `node`. Empty names never match.
   template <class Node>
   void add(const Node& node, const Node& other) {
     zone_mates += !node.zone.empty() && node.zone == other.zone ? 1 : 0;

@@ -1,5 +1,6 @@
-// The places of a range are ordered. Its leader goes to the first one that has a copy on a node that is well. A move of
-// a copy fills a place and empties no earlier one, and the moves that even out the nodes empty none. So moves end.
+// Each range has a ranked list of preferred leader locations, and its leader goes to the first that has a healthy
+// replica. Moving a replica to a location never empties a better one, and balancing empties none, so the moves
+// terminate.
 #include "sharding/leader_places.h"
 
 #include <algorithm>
@@ -11,8 +12,8 @@ namespace cairn::sharding {
 namespace {
 using LeaderPlaces = std::vector<LeaderPlace>;
 
-// Clients draw copies to a node until it has twice its share of the keyspace, and keep them there up to three times its
-// share. The two lie apart, so that no copy moves back.
+// Replicas move towards their clients until a node has twice its fair share of the keyspace, and stay until it has
+// three times. The gap keeps them from moving back and forth.
 constexpr uint64_t kSharesToDraw = 2, kSharesToKeep = 3;
 
 bool has_at_most_shares(const PlanDraft& draft, uint64_t bytes, uint64_t shares) {
@@ -41,7 +42,8 @@ LeaderPlaces places_of(PlanDraft& draft, const RangeCondition& range) {
 
 bool is_fit_to_lead(const PlanDraft::Node& node) { return node.is->may_lead && node.stays(); }
 
-// Whether the node is to be relieved of this range, because the range's clients have filled its loop.
+// Whether the node should give up leading this range, because it leads for nearby clients and its event loop is
+// saturated.
 bool is_relieved(const PlanDraft& draft, const RangeCondition& range, const NodeCondition& node) {
   return draft.options.balance && node.loop_is_full &&
          (node.id == range.clients_node || (!node.zone.empty() && node.zone == range.clients_zone));
@@ -74,7 +76,7 @@ std::string wish_text(const LeaderPlace& place) {
   return "most of its commands come from zone " + std::string(place.zone);
 }
 
-// Takes the nodes whose loops are full out of the choice, unless no node that is well would be left.
+// Removes nodes with a saturated event loop from the candidates, unless no healthy node would remain.
 void relieve_full_loops(PlanDraft& draft, const PlanDraft::Range& range, LeaderChoice& choice) {
   const auto is_full = [&](NodeId id) { return is_relieved(draft, *range.is, *draft.node(id).is); };
   const auto can_help = [&](NodeId id) { return !is_full(id) && is_fit_to_lead(draft.node(id)); };
@@ -82,8 +84,8 @@ void relieve_full_loops(PlanDraft& draft, const PlanDraft::Range& range, LeaderC
   std::erase_if(choice.nodes, [&](NodeId id) { return !can_help(id); });
 }
 
-// Moves a copy into `places[wanted]`, if that crowds no zone or machine more and empties no earlier place. True: it
-// did.
+// Moves a replica to `places[wanted]`, unless that worsens the spread over zones and machines or empties a better
+// location. Returns whether it did.
 bool bring_copy(PlanDraft& draft, PlanDraft::Range& range, std::span<const LeaderPlace> places, size_t wanted) {
   const LeaderPlace& place = places[wanted];
   PlanDraft::Node *best_from = nullptr, *best_to = nullptr;
@@ -130,7 +132,7 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
     if (missed == nullptr && place.is_named()) missed = &place;
   }
   if (choice.nodes.empty()) {
-    // The slot map finds a substitute for a leader that is unwell, and gives the range back to it later.
+    // Keep the preferred leader even if it is unhealthy. The slot map picks a substitute until it recovers.
     const auto has_present = [&](const LeaderPlace& place) { return place.has(*present->is); };
     if (present != nullptr && present->stays() && std::ranges::any_of(places, has_present)) return choice;
     choice.nodes = range.replicas;
@@ -163,8 +165,8 @@ bool have_clients_apart(const RangeCondition& a, const RangeCondition& b) {
          (!a.clients_zone.empty() && !b.clients_zone.empty() && a.clients_zone != b.clients_zone);
 }
 
-// Every named zone gets a copy, because no copy can move once the first zone has failed. Clients draw a copy only if
-// the leader would follow it.
+// Every zone in leader_zones gets a replica in advance, because replicas cannot move once the first zone has failed. A
+// replica moves towards clients only if leadership would follow.
 void plan_copies_for_leaders(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.free()) continue;

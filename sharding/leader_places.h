@@ -23,12 +23,13 @@ struct LeaderPlace {
 
 // The nodes among which the leader of a range is chosen.
 struct LeaderChoice {
-  std::vector<NodeId> nodes;  // They all have a copy. Empty: the range keeps its preferred leader, which is unwell.
-  std::string reason;         // It says why the leader has to change, if it is none of them.
+  // Each has a replica. If empty, the range keeps its preferred leader although that is unhealthy.
+  std::vector<NodeId> nodes;
+  std::string reason;  // The explanation to show if the current leader is not among `nodes`.
 };
 LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range);
 
-// Whether the node could lead a half of the range, if it had a copy.
+// Whether the node, given a replica, could lead one half of the range after a split.
 bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node);
 
 // Whether a move of the copy on `from` to `to` would take the last copy from a place where the leader is wanted.

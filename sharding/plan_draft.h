@@ -1,4 +1,5 @@
-// A plan while it is made: the cluster as it will be after the orders so far. Internal to sharding/.
+// The planner's working state: the cluster as it will be once the orders planned so far complete. Internal to
+// sharding/.
 #pragma once
 
 #include <string>
@@ -10,9 +11,9 @@
 
 namespace cairn::sharding {
 
-// These are percent of a node's disk. They lie apart, so that no range moves back.
-inline constexpr uint64_t kRoomToGiveAway = 10;  // A node with less gives ranges to those with kRoomToRelieve.
-inline constexpr uint64_t kRoomAfterMove = 15;   // Only a repair leaves its target less.
+// Thresholds of free disk space, in percent. The gaps between them keep ranges from moving back and forth.
+inline constexpr uint64_t kRoomToGiveAway = 10;  // A node below this moves replicas to nodes above kRoomToRelieve.
+inline constexpr uint64_t kRoomAfterMove = 15;   // A move must leave its target this much, unless it is a repair.
 inline constexpr uint64_t kRoomToRelieve = 20;
 
 struct PlanDraft {
@@ -20,22 +21,23 @@ struct PlanDraft {
     const RangeCondition* is = nullptr;
     std::vector<NodeId> replicas;
     NodeId preferred;
-    uint64_t weight = 1;  // of one replica
+    uint64_t weight = 1;  // What one replica adds to its node's weight for balancing.
     bool busy = false;
     bool on(NodeId node) const;
-    bool free() const { return !busy && is->led && is->healthy && !is->pinned; }  // for orders that may wait
+    // Whether the range may get an order that is not urgent.
+    bool free() const { return !busy && is->led && is->healthy && !is->pinned; }
   };
   struct Node {
     const NodeCondition* is = nullptr;
     uint64_t weight = 0;
     uint32_t moves = 0;
-    uint64_t replicas = 0, bytes = 0;  // What it has after the orders so far.
-    int64_t incoming_bytes = 0;        // Moves bring so much more than they take away.
-    std::vector<Range*> ranges;        // before this plan
+    uint64_t replicas = 0, bytes = 0;  // The node's totals once the planned orders complete.
+    int64_t incoming_bytes = 0;        // The bytes that move to this node, minus those that move away.
+    std::vector<Range*> ranges;        // The ranges with a replica here before this plan.
     size_t looked_at = 0;              // the next search in `ranges` begins here
     bool stays() const { return is->role == NodeCondition::Role::kUp || is->role == NodeCondition::Role::kDrained; }
     bool takes() const { return is->role == NodeCondition::Role::kUp && is->takes_replicas; }
-    // Whether so many percent of its disk are still room once it has `bytes` more.
+    // Whether `percent` of the node's disk stays free after it receives `more_bytes`.
     bool keeps_room(uint64_t percent, uint64_t more_bytes = 0) const;
   };
 
@@ -45,7 +47,7 @@ struct PlanDraft {
   bool may_move(const Node& node) const { return node.moves < options.moves_per_node; }
   // How many replicas of the range, but for the one on `without`, share the zone and the machine of `node`.
   Crowding crowding(const Range& range, const Node& node, const Node* without);
-  // Either node may be null: a copy is added, or dropped.
+  // Orders a replica move. A null `from` only adds a replica, and a null `to` only removes one.
   void move(Range& range, Node* from, Node* to, std::string reason);
 
   const PlannerOptions& options;
@@ -53,14 +55,15 @@ struct PlanDraft {
   bool merges_down = false;  // The keyspace is on its way to few ranges, so it is no use to balance the present ones.
   std::vector<Node> nodes;
   std::vector<Range> ranges;
-  std::unordered_map<uint64_t, size_t> places;  // in `nodes`, by id
-  size_t staying = 0;                           // nodes
-  uint64_t bytes_per_node = 0;                  // The mean of what the staying nodes have.
+  std::unordered_map<uint64_t, size_t> places;  // Maps a node id to its index in `nodes`.
+  size_t staying = 0;                           // The number of nodes that are neither leaving nor dead.
+  uint64_t bytes_per_node = 0;                  // The mean data size of those nodes.
   std::vector<Order> orders;
-  size_t busy_destinations = 0;  // How often the best node for a copy had no move to spare.
+  // How often the best target for a replica was already at its limit of concurrent moves.
+  size_t busy_destinations = 0;
 };
 
-// The duties, in their order.
+// The planning phases, in the order in which they run.
 void plan_repairs(PlanDraft& draft);
 void plan_room(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);

@@ -1,4 +1,4 @@
-// The frame of a plan, and the duties that keep copies safe.
+// The planner's entry point, and the phases that protect data: repairs, disk space and failure domains.
 #include "sharding/planner.h"
 
 #include <algorithm>
@@ -11,7 +11,7 @@ namespace cairn::sharding {
 namespace {
 using Role = NodeCondition::Role;
 
-// A range counts for this share of a full one at least, so that empty ones spread too.
+// Every range weighs at least 1/N of a full one, so that empty ranges are spread too.
 constexpr uint64_t kLightestShare = 64;
 constexpr size_t kBusyDestinationsMax = 1024;
 
@@ -40,7 +40,7 @@ PlanDraft::Node* free_destination(PlanDraft& draft, const PlanDraft::Range& rang
   return nullptr;
 }
 
-// True: it was.
+// Cancels a move whose target is leaving, dead or unable to take replicas. Returns whether it did.
 bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
   for (const NodeId id : range.is->moving_to) {
     const PlanDraft::Node& node = draft.node(id);
@@ -54,7 +54,7 @@ bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
   return false;
 }
 
-// A move that is taken back may have come so far that it now waits for the very node that is to be replaced.
+// A repair may override the cancellation of a move, which could be waiting for the very node that must be replaced.
 bool may_repair(const PlanDraft& draft, const PlanDraft::Range& range) {
   const auto ordered = [&] {
     return std::ranges::find(draft.orders, range.is->id, &Order::range) != draft.orders.end();
@@ -128,7 +128,7 @@ bool PlanDraft::Range::on(NodeId node) const { return std::ranges::find(replicas
 
 bool PlanDraft::Node::keeps_room(uint64_t percent, uint64_t more_bytes) const {
   if (is->disk_bytes == 0) return true;
-  // What is moving away makes room only when it is gone, so it counts for no move to here.
+  // Outgoing replicas free their space only when they are gone, so a move to this node cannot count on it.
   const int64_t change = more_bytes == 0 ? incoming_bytes : std::max<int64_t>(incoming_bytes, 0);
   return static_cast<int64_t>(is->room_bytes) - change >=
          static_cast<int64_t>(more_bytes + is->disk_bytes / 100 * percent);
@@ -200,7 +200,7 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
       {.kind = Order::Kind::kMove, .range = range.is->id, .nodes = range.replicas, .reason = std::move(reason)});
 }
 
-// Lost copies first, then missing ones, then those that are still there.
+// In order of urgency: replicas on dead nodes, missing replicas, and then replicas on leaving nodes.
 void plan_repairs(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
     if (!take_back_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);

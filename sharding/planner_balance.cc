@@ -13,13 +13,13 @@ namespace {
 using Node = PlanDraft::Node;
 using Range = PlanDraft::Range;
 
-constexpr uint64_t kToleranceShare = 20;  // kDynamic lets nodes differ from the mean by this share of it
-constexpr size_t kRangesCompared = 16;    // for one move
-constexpr size_t kDestinationsTried = 8;  // for one node
+constexpr uint64_t kToleranceShare = 20;  // The policy kDynamic tolerates a deviation of 1/N from the mean.
+constexpr size_t kRangesCompared = 16;    // How many candidate ranges are compared for one move.
+constexpr size_t kDestinationsTried = 8;  // How many target nodes are tried for one source node.
 
 uint64_t distance(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); }
 
-// One that brings the two nodes clearly closer together; about `wanted` heavy. Null: there is none.
+// Returns a range with a weight near `wanted` whose move clearly reduces the imbalance of the two nodes, or null.
 Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t wanted) {
   Range* best = nullptr;
   size_t compared = 0;
@@ -39,7 +39,7 @@ std::string counted(uint64_t count, const std::string& thing) {
   return std::to_string(count) + " " + thing + (count == 1 ? "" : "s");
 }
 
-// A reason names what an operator can check. A weight is no such figure, because a small range weighs more than it has.
+// Explains a move with figures that an operator can verify. Weights would confuse, because small ranges are rounded up.
 std::string holdings_text(const Node& node) {
   return node_text(node.is->id) + " has " + counted(node.replicas, "replica") + " of its keyspace with " +
          counted(node.bytes, "byte");
@@ -51,7 +51,8 @@ std::string weights_text(const PlanDraft& draft, const Node& from, const Node& t
          node_text(to.is->id) + " only " + std::to_string(to.weight);
 }
 
-// Gives the range to one of `owners` that is below its share, from a holder that is none of them and above its own.
+// Moves a replica to one of its `owners` on the hash ring that is below its share, from a non-owner that is above its
+// share.
 void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& owners, double share) {
   for (const NodeId id : owners) {
     Node& to = draft.node(id);
@@ -83,7 +84,7 @@ class SmoothWeights {
   }
   bool gains(const Range& range, NodeId to) {
     const Led from = led_[range.preferred.value];
-    // A count of commands that arrive by chance wavers by its square root, which is a large share of a small load.
+    // Random arrivals make a command count fluctuate by its square root, which matters at low load.
     const double wavering = std::sqrt(static_cast<double>(from.load + led_[to.value].load + range.is->load));
     const uint64_t margin = idle_ / 4 + from.load / 8 + static_cast<uint64_t>(4 * wavering);
     return from.weight > led_[to.value].weight + idle_ + range.is->load + margin;
@@ -118,7 +119,7 @@ class SmoothWeights {
 
 }  // namespace
 
-// From nodes above the mean to nodes below it, so that nothing moves twice.
+// Moves replicas only from nodes above the mean weight to nodes below it, so that no replica moves twice.
 void plan_weights(PlanDraft& draft) {
   std::set<std::pair<uint64_t, Node*>> open;
   uint64_t sum = 0, count = 0;
@@ -131,7 +132,7 @@ void plan_weights(PlanDraft& draft) {
   if (count < 2) return;
   const uint64_t mean = sum / count;
   const uint64_t tolerance = draft.options.policy == Rebalancing::kDynamic ? mean / kToleranceShare : 0;
-  // One that is busy with other moves has the first claim.
+  // An underfilled node that is at its limit of concurrent moves keeps its priority as a target.
   const bool lacks = std::ranges::any_of(
       draft.nodes, [&](const Node& node) { return node.takes() && node.weight < mean && !draft.may_move(node); });
   while (open.size() >= 2 && open.rbegin()->first > mean) {
@@ -140,7 +141,7 @@ void plan_weights(PlanDraft& draft) {
     for (auto at = open.begin(); at != open.end() && at->first <= mean && tried < kDestinationsTried; ++at, ++tried) {
       Node& to = *at->second;
       if (lacks && to.weight == mean) break;
-      // A node that has begun to fill goes on to the mean.
+      // A node that is already receiving replicas is filled up to the mean, without the tolerance.
       if (from.weight <= mean + tolerance && to.weight + (to.moves > 0 ? 0 : tolerance) >= mean) break;
       Range* range = range_to_move(draft, from, to, (from.weight - to.weight) / 2);
       if (range == nullptr) continue;
@@ -192,7 +193,7 @@ void plan_leaders(PlanDraft& draft) {
     if (!draft.node(best).takes()) continue;
     const uint64_t weight = weight_of(range), had = led[range.preferred.value], has = led[best.value];
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
-    // The zones of a keyspace count for more than an earlier order by hand, and its clients for less.
+    // leader_zones overrides an operator's earlier placement, but following the clients does not.
     const bool strays = std::ranges::count(choice.nodes, range.preferred) == 0 && range.is->led &&
                         (!range.is->pinned || is_outside_zones(draft, range, best));
     const bool evens = balances && range.free() && had > has + weight && smooth.gains(range, best);

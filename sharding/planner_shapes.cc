@@ -9,10 +9,11 @@
 namespace cairn::sharding {
 namespace {
 
-// Two ranges merge if together they have less than this share of what splits one.
+// Two ranges merge if together they are below 1/N of the split threshold.
 constexpr uint64_t kMergeShare = 4;
-constexpr uint64_t kCrossingSizeFactor = 8;  // A range whose commands cross may be so many times as large.
-constexpr size_t kMergingDownAtOnce = 4;     // Times reshapes_max: sixteen ranges become one in four rounds.
+constexpr uint64_t kCrossingSizeFactor = 8;  // With cross-slot commands, a range may grow this many times larger.
+// Multiplies reshapes_max, so that sixteen ranges merge into one in four steps.
+constexpr size_t kMergingDownAtOnce = 4;
 
 uint32_t width(const PlanDraft::Range& range) { return range.is->last_slot - range.is->first_slot + 1; }
 
@@ -74,8 +75,8 @@ class Shapes {
     }
   }
 
-  // A node has one loop, so a split for load pays only if another node can lead one half and is then still clearly less
-  // busy than the leader is now. True: it pays, and `led_load` counts that half for the other node.
+  // A node has one event loop, so splitting for load helps only if another node can lead one half and remain clearly
+  // less busy than the current leader. If so, returns true and moves that load in `led_load`.
   bool pass_on_half(const PlanDraft::Range& range, std::map<NodeId, uint64_t>& led_load) const {
     if (!draft_.traffic) return true;
     if (traffic_.split_is_costly || traffic_.mostly_crosses) return false;
@@ -168,7 +169,7 @@ class Shapes {
   // As may_merge(), whatever the age of the two ranges and the number of orders under way.
   bool can_merge(size_t right) const {
     const PlanDraft::Range &a = draft_.ranges[right - 1], &b = draft_.ranges[right];
-    // The right one moves to the nodes of the left one first.
+    // Before a merge, the right range must move to the nodes of the left one.
     const auto has_place = [&](NodeId id) {
       const PlanDraft::Node& node = draft_.node(id);
       return b.on(id) || (node.takes() && draft_.may_move(node) && node.keeps_room(kRoomAfterMove, b.is->bytes));

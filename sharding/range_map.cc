@@ -25,7 +25,7 @@ Span span_of(const RangeDescriptor& range) {
   return span;
 }
 
-// Of one row key in an ordered keyspace, else of one slot.
+// Returns a span for searching that covers one row key in an ordered keyspace, or else one slot.
 Span point(KeyspaceId keyspace, uint32_t slot, const std::string& row_key) {
   return is_ordered(keyspace) ? Span{0, 0, {}, 0, row_key, row_key + '\0'} : Span{slot, slot, {}, 0};
 }

@@ -22,31 +22,35 @@ class RangeMap {
     uint32_t first_slot = 0, last_slot = 0;  // inclusive
     RangeId range;
     uint64_t generation = 0;
-    std::string start_key = {}, end_key = {};  // in an ordered keyspace: as in the descriptor
+    std::string start_key = {}, end_key = {};  // The key bounds, in an ordered keyspace.
     friend bool operator==(const Span&, const Span&) = default;
   };
 
   RangeMap() = default;
-  // `others`: what replicas know. Of two descriptors that overlap or name one range, the higher generation counts.
+  // `others` adds the descriptors that replicas hold. If two descriptors overlap or have the same id, the higher
+  // generation wins.
   explicit RangeMap(const std::map<RangeId, RangeDescriptor>& ranges,
                     std::span<const RangeDescriptor* const> others = {});
 
-  // `key` counts in an ordered keyspace. Range 0, which holds the records of the cluster, is in no map.
+  // Returns the range that owns a key. `key` matters only in an ordered keyspace. The system range is never returned.
   std::optional<RangeId> locate(KeyPlace place, std::string_view key = {}) const;
-  // The same with 0 for none, which a caller can mistake for that range. Released programs use it; the server does not.
+  // Like locate(), but returns 0 for no range, which is also the system range's id. Kept only for library
+  // compatibility.
   RangeId find(KeyPlace place, std::string_view key = {}) const;
-  bool covers(KeyspaceId keyspace) const;  // each of its keys belongs to a range
+  bool covers(KeyspaceId keyspace) const;  // Whether the ranges cover the keyspace without a gap.
   bool has(RangeId range) const;
   std::span<const Span> spans(KeyspaceId keyspace) const;         // in the order of their rows
-  const Span* span_at(KeyspaceId keyspace, uint32_t slot) const;  // null: none
+  const Span* span_at(KeyspaceId keyspace, uint32_t slot) const;  // Returns null if no range has the slot.
   const Span* span_at_start(const RangeDescriptor& range) const;
   const Span* span_behind(const RangeDescriptor& range) const;
-  const Span* span_below(KeyspaceId ordered, std::string_view bound) const;  // with the last rows below the bound
-  // The ranges of `earlier` that have other slots here, or none.
+  // Returns the span that holds the keys just below `bound`.
+  const Span* span_below(KeyspaceId ordered, std::string_view bound) const;
+  // Returns the ranges of `earlier` whose bounds have changed, or that no longer exist.
   std::vector<RangeId> changed_since(const RangeMap& earlier) const;
 
  private:
-  const Span* overlapping(KeyspaceId keyspace, const Span& wanted) const;  // the first one
+  // Returns the first span that overlaps `wanted`.
+  const Span* overlapping(KeyspaceId keyspace, const Span& wanted) const;
 
   struct Slots {
     std::vector<Span> spans;

@@ -10,9 +10,9 @@
 namespace cairn::sharding {
 
 enum class Rebalancing : uint8_t {
-  kFixed,         // the ranges stay as they are, and each node gets as many replicas
-  kDynamic,       // ranges split and merge by size and load, and each node gets as many bytes
-  kProportional,  // so many ranges for each node, placed by a ring with virtual nodes
+  kFixed,         // Ranges never split or merge, and nodes get equal numbers of replicas.
+  kDynamic,       // Ranges split and merge by size and load, and nodes get equal amounts of data.
+  kProportional,  // There is a fixed number of ranges per node, placed by consistent hashing.
 };
 inline constexpr std::array<std::string_view, 3> kRebalancingNames{"fixed", "dynamic", "proportional"};
 

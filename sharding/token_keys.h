@@ -10,9 +10,9 @@
 namespace cairn::sharding {
 
 std::string token_row_key(std::string_view key_prefix, std::string_view token);
-// These take the bytes of any row key.
+// Both functions accept any kind of row key.
 bool is_token_row(std::string_view row_key);
-// The prefix of the key whose value changes with this row. Empty: a token, an index row, or no row of a key.
+// Returns the key prefix of the Redis key whose value this row is part of. It is empty for token, index and other rows.
 std::string_view changed_key_of(std::string_view row_key);
 
 }  // namespace cairn::sharding

@@ -5,9 +5,8 @@
 
 namespace cairn::config {
 
-// MOVED is answered by the session from this alone: the advertised owner of a slot.
-// kAuto: only connections that showed themselves to be cluster clients (CLUSTER SLOTS, SHARDS or NODES,
-// READONLY, ASKING).
+// Decides whether a session answers MOVED for a slot whose advertised owner is another node. kAuto redirects only
+// connections that have behaved like cluster clients (CLUSTER SLOTS, SHARDS or NODES, READONLY, ASKING).
 enum class RedirectMode : uint8_t { kAuto, kAlways, kNever };
 
 }  // namespace cairn::config

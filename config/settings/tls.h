@@ -1,4 +1,4 @@
-// What the configuration decides about TLS.
+// TLS settings.
 #pragma once
 
 #include <array>
@@ -8,12 +8,12 @@
 
 namespace cairn::config {
 
-// The steps by which a running cluster changes over. Two nodes understand each other if they are one step apart at
-// most.
+// The stages of enabling TLS between nodes without downtime. Two nodes can communicate if they are at most one stage
+// apart.
 enum class PeerTls : uint8_t {
   kOff,
-  kAccept,   // takes both kinds, dials plain
-  kDial,     // takes both kinds, dials TLS
+  kAccept,   // Accepts plaintext and TLS, and connects in plaintext.
+  kDial,     // Accepts plaintext and TLS, and connects with TLS.
   kRequire,  // only TLS
 };
 inline constexpr std::array<std::string_view, 4> kPeerTlsNames = {"off", "accept", "dial", "require"};
@@ -23,14 +23,14 @@ enum class AdminTls : uint8_t { kOff, kAccept, kRequire };
 enum class TlsAuth : uint8_t { kNo, kOptional, kRequired };  // whether the other side shows a certificate
 
 struct TlsFiles {
-  std::string cert, key, ca;  // empty: not named
+  std::string cert, key, ca;  // File paths, which are empty if not configured.
   friend bool operator==(const TlsFiles&, const TlsFiles&) = default;
 };
 
 struct TlsSettings {
   std::string dir;
-  TlsFiles all;                  // before those of `dir`
-  TlsFiles client, peer, admin;  // before those of `all`
+  TlsFiles all;                  // Overrides the files in `dir`.
+  TlsFiles client, peer, admin;  // Each overrides `all` for one kind of port.
   TlsAuth client_auth = TlsAuth::kNo;
   bool client_user_is_cn = false;
   PeerTls peer_step = PeerTls::kOff;

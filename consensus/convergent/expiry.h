@@ -1,5 +1,5 @@
-// When the parts of a convergent key die (docs/using/convergent.md#expiry). Pure. A merge knows no time: it keeps
-// values and expiries side by side, and this rule reads them.
+// Decides when the parts of an eventually consistent key expire (docs/using/convergent.md#expiry). Merging ignores time
+// and keeps both values and expiries. These rules interpret the merged state:
 //
 //   1. An expiry is lifted by a newer one that was written before its deadline. PERSIST is an expiry without a
 //   deadline.
@@ -10,8 +10,8 @@
 //   5. An expiry belongs to the type that it was set for. It takes no value of another type, and lifts no expiry of
 //      another type.
 //
-// An expiry without Part::written_ms takes every text, and every other value without one. One without Part::expires
-// belongs to every type.
+// Older formats lack some fields. An expiry without Part::written_ms removes every string, and every other value that
+// also lacks that field. An expiry without Part::expires applies to every type.
 #pragma once
 
 #include <cstdint>
@@ -22,16 +22,17 @@
 
 namespace cairn::consensus {
 
-// The expiries of one state.
+// Applies the rules above to the expiries of one key.
 class Expiries {
  public:
   explicit Expiries(const Versioned& state);
 
-  uint64_t deadline_of(const Part& value) const;            // 0: never
-  uint64_t deadline_of(std::span<const Part> parts) const;  // of the last of their values; 0: never
+  uint64_t deadline_of(const Part& value) const;  // Returns when the value expires, or 0 if it never does.
+  // Returns when the last of these values expires, or 0 for never.
+  uint64_t deadline_of(std::span<const Part> parts) const;
   bool has_taken(const Part& value, uint64_t now_ms) const;
-  // Removes the values that have expired, and the expiries that are over. `closes`: rule 4 holds for parts that the
-  // state lacks too, which needs the second stored form.
+  // Removes expired values and finished expiries. If `closes` is true, rule 4 also covers parts that have not arrived
+  // yet, which requires the second version of the stored format.
   void settle(Versioned& state, uint64_t now_ms, bool closes) const;
 
  private:
@@ -40,7 +41,8 @@ class Expiries {
     uint64_t deadline_ms = 0;
     bool timed = false;
     bool of_set = false;
-    bool holds_for_texts = true, holds_for_others = true;  // it is not lifted
+    // False once a newer expiry has cancelled this one for strings, or for other values.
+    bool holds_for_texts = true, holds_for_others = true;
     std::optional<KeyType> type;
     bool concerns(std::optional<KeyType> other) const { return !type || !other || type == other; }
     bool takes(const Part& value) const;

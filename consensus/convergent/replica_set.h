@@ -1,4 +1,4 @@
-// Who has the replicas of a convergent range, and how many of them make a quorum. Pure.
+// The nodes that replicate an eventually consistent range, and the quorums among them.
 #pragma once
 
 #include <algorithm>
@@ -12,13 +12,14 @@
 namespace cairn::consensus {
 
 struct ReplicaSet {
-  std::vector<NodeId> present;  // sorted
-  std::vector<NodeId> next;     // during a move: those after it. A quorum is then one of both
-  std::vector<NodeId> all;      // of the two
-  uint64_t epoch = 0;           // twice the serial of the newest order, and one more once that is carried out
+  std::vector<NodeId> present;  // The current replicas, sorted.
+  std::vector<NodeId> next;     // The replicas after the running move, if any. A move needs a quorum in both sets.
+  std::vector<NodeId> all;      // The union of `present` and `next`.
+  uint64_t epoch = 0;           // Twice the serial number of the latest placement order, plus one once it is complete.
 
   bool moving() const { return !next.empty(); }
-  uint64_t first_epoch() const { return epoch - epoch % 2; }  // whose quorums meet those of this one
+  // Returns the oldest epoch whose quorums intersect those of the current epoch.
+  uint64_t first_epoch() const { return epoch - epoch % 2; }
   static bool has(const std::vector<NodeId>& nodes, NodeId node) { return std::ranges::count(nodes, node) > 0; }
 };
 
@@ -27,9 +28,9 @@ class Quorum {
   static constexpr uint32_t kMajority = 0, kAll = ~uint32_t{0};
 
   Quorum() = default;
-  // `count` of the replicas, or all if there are fewer. With `near`: of those that it names, if it names any.
+  // Requires `count` replicas, or all if there are fewer. If `near` selects any replicas, only those count.
   Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
-  // Never fewer than `count`. Where `near` names too few, it is one of all replicas.
+  // Like the constructor, but never requires fewer than `count`. If `near` selects too few, all replicas count.
   static Quorum at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
 
   // A set of replicas has a bit for each place in ReplicaSet::all.

@@ -9,7 +9,7 @@
 namespace cairn::consensus {
 namespace {
 constexpr uint8_t kAnyState = 0, kReplacedText = 1, kExpiredState = 2, kExpiredByTypeState = 3;
-constexpr uint8_t kTimedPart = 0x80;  // in its kind
+constexpr uint8_t kTimedPart = 0x80;  // A flag in the stored byte for Part::Kind.
 
 void put_stamp(std::string& out, Stamp stamp) {
   put_u64(out, stamp.time);
@@ -77,7 +77,7 @@ std::optional<KeyType> Part::type() const {
   return kind == Kind::kText || kind == Kind::kCount ? KeyType::kString : KeyType::kHash;
 }
 
-// A deletion leaves the elements that it has not seen. So it leaves their expiry too.
+// A deletion does not remove elements that were added concurrently, so it must not remove their expiry either.
 bool Versioned::voids(const Part& part) const {
   if (part.kind == Part::Kind::kText) return part.dot <= deleted;
   if (!part.is_value()) return part.written_ms == 0 && part.dot <= deleted;
@@ -107,8 +107,8 @@ void Versioned::replace(Stamp stamp, std::string text) {
   parts.push_back({.dot = stamp, .value = std::move(text)});
 }
 
-// An actor goes on with its own count. Whoever removes that count removes the later increments too, so a removed sum
-// never comes back with them.
+// Each actor adds to its own existing counter part. Deleting that part also deletes its concurrent increments, so they
+// can never bring the deleted sum back.
 void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms) {
   const auto own = std::ranges::find_if(parts, [&](const Part& part) {
     const bool same_actor = part.dot.actor == stamp.actor || CAIRN_PLANTED("count-shared");

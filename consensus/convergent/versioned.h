@@ -15,15 +15,16 @@
 
 namespace cairn::consensus {
 
-// An actor is one replica for as long as it forgets none of its own writes. Its number is odd, and its times in a key
-// rise. A time is milliseconds since 1970 << 16, plus a count.
+// Identifies one write. `actor` is an odd number that identifies a replica, and changes if the replica may have lost
+// its own writes. `time` is Unix milliseconds << 16 plus a counter, and increases per actor and key.
 struct Stamp {
   uint64_t time = 0;
   uint64_t actor = 0;
 
   static uint64_t time_at(uint64_t ms) { return ms << 16; }
   static uint64_t ms_of(uint64_t time) { return time >> 16; }
-  // Of the expiry that a SET brings. No stamp lies between the two, so they win and lose together.
+  // Returns the stamp for the expiry of a SET with this stamp. No stamp sorts between the two, so the value and its
+  // expiry win or lose a conflict together.
   Stamp twin() const { return {time, actor + 1}; }
   bool is_twin() const { return actor % 2 == 0; }
   friend auto operator<=>(const Stamp&, const Stamp&) = default;
@@ -48,14 +49,15 @@ struct Part {
   enum class Kind : uint8_t { kText, kCount, kField, kFieldCount, kMember, kExpiry };
   Stamp dot;
   Kind kind = Kind::kText;
-  std::string name = {};   // of a field or member
-  std::string value = {};  // kText, kField
+  std::string name = {};   // The name of the hash field or set member.
+  std::string value = {};  // Used by kText and kField.
   // kExpiry: milliseconds since 1970, or 0. A count: the sum of its actor's increments, modulo 2^64.
   uint64_t number = 0;
-  uint64_t increments = 0;  // of a count: the copy with more of them is the newer one
-  // By the clock of its writer, which its stamp may be ahead of. 0: a text, or a part from below level 6.
+  uint64_t increments = 0;  // How often a counter was incremented. In a merge, the higher number wins.
+  // The writer's wall clock time, which may be behind the stamp. It is 0 for strings and below format level 6.
   uint64_t written_ms = 0;
-  // Of an expiry: the only type whose values it takes. None: it is from below level 14, and takes all types.
+  // For an expiry, the key type that it applies to. Expiries from below format level 14 have none, and apply to all
+  // types.
   std::optional<KeyType> expires = {};
 
   // Returns the type of key that a value belongs to, or that an expiry was set for.
@@ -66,27 +68,27 @@ struct Part {
 };
 
 struct Versioned {
-  Stamp replaced;           // the last writer wins: all parts before it are void
-  Stamp deleted;            // texts before it are void, and expiries without `written_ms`
-  std::vector<Stamp> seen;  // the newest dot of each actor, if it lies behind `replaced`; sorted by actor
+  Stamp replaced;           // The last overwrite of the whole key. All older parts are obsolete.
+  Stamp deleted;            // Older strings are obsolete, and so are older expiries without `written_ms`.
+  std::vector<Stamp> seen;  // A version vector: each actor's latest stamp after `replaced`, sorted by actor.
   std::vector<Part> parts;  // sorted by dot
-  Stamp expired = {};       // values before it are void, but for texts (expiry.h)
+  Stamp expired = {};       // Older values other than strings have expired. See expiry.h.
   std::array<Stamp, kKeyTypes> expired_by_type = {};  // as `expired`, for the values of one KeyType each
 
-  bool voids(const Part& part) const;  // by `deleted`, `expired` or `expired_by_type`
+  bool voids(const Part& part) const;  // Whether `deleted`, `expired` or `expired_by_type` makes the part obsolete.
   bool has_seen(const Part& part) const;
-  uint64_t newest() const;  // time
-  // These require a stamp behind newest().
+  uint64_t newest() const;  // Returns the time of the latest stamp.
+  // The next three functions require a stamp later than newest().
   void add(Part part);
   void replace(Stamp stamp, std::string text);
   void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms = 0);
-  // Requires: the last part is a new text. `expires`: see Part.
+  // Adds an expiry to the string that was just written, which must be the last part. See Part::expires.
   void expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires);
 
   void encode(std::string& out) const;  // equal states have equal bytes
   static std::optional<Versioned> decode(std::string_view bytes);
-  static std::optional<Versioned> decode_stamps(std::string_view bytes);  // without the parts, which it does not read
-  // A text that has replaced all else, without a Versioned: most keys are such.
+  static std::optional<Versioned> decode_stamps(std::string_view bytes);  // Like decode(), but skips the parts.
+  // Fast paths for the common key that holds only one string. They avoid building a Versioned.
   static void encode_replaced(std::string& out, Stamp stamp, std::string_view text);
   static bool decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text);
   friend bool operator==(const Versioned&, const Versioned&) = default;

@@ -20,7 +20,7 @@
 
 namespace cairn::consensus {
 
-// What every core is made with. `liveness` and `random` outlive it.
+// The constructor arguments that all consensus protocols share. `liveness` and `random` must outlive the protocol.
 struct Seat {
   NodeId self;
   ReplicaId replica;
@@ -63,20 +63,22 @@ class LeaderLog : public ReplicatedLog {
  protected:
   using Step = ProtocolEvent::Kind;
 
-  // ---- what a protocol decides ----
-  virtual Term next_term() const { return hard_.term.next(); }  // that this replica campaigns for
-  // Of a candidate that has taken its term: asks the other voters. Those that agree are given to count_ballot().
+  // Each protocol implements or overrides the following functions.
+  virtual Term next_term() const { return hard_.term.next(); }
+  // Asks the other voters to support this candidate in its new term. The protocol passes their votes to count_ballot().
   virtual void ask_for_term(const VoteRequest& claim) = 0;
   virtual void on_own_message(NodeId from, const Message& message) = 0;
-  virtual bool may_win(const VoteRequest& claim) const = 0;  // by its log
-  virtual void elected() { become_leader(); }                // by a quorum, and the own term is durable
-  virtual bool outgoing_must_elect() const { return true; }  // of a joint configuration
+  virtual bool may_win(const VoteRequest& claim) const = 0;  // Whether the candidate's log is recent enough to lead.
+  // Called once a quorum has voted for this replica and its term is durable.
+  virtual void elected() { become_leader(); }
+  // Whether a joint configuration also needs an election quorum among its old voters.
+  virtual bool outgoing_must_elect() const { return true; }
   virtual void role_left() {}
-  virtual void lags(NodeId /*candidate*/) {}  // too far to win
+  virtual void lags(NodeId /*candidate*/) {}  // Called when a candidate's log is too far behind to win.
   virtual void append_to_log(Entry entry) = 0;
   virtual Entry outgoing(LogIndex index) const { return log_.at(index); }
   virtual void append_entries(NodeId from, const AppendRequest& request) = 0;
-  virtual LogIndex replicated_index() = 0;  // of a leader: a quorum has all up to here
+  virtual LogIndex replicated_index() = 0;  // On a leader, returns the index up to which a quorum has all entries.
   virtual void leader_committed(LogIndex /*before*/) {}
   virtual void on_snapshot_installed(const SnapshotInstalled& input);
 
@@ -104,7 +106,7 @@ class LeaderLog : public ReplicatedLog {
   void send(NodeId to, Message message);
   void send_gated(NodeId to, Message message);
   void event(Event::Kind kind, NodeId node = {}, LogIndex index = {}, std::string detail = {});
-  void show(ProtocolEvent step);  // in the present term
+  void show(ProtocolEvent step);  // Records a diagnostic event with the current term.
   bool in_boot_silence() const { return now_ < silent_until_; }
 
   // election.cc
@@ -188,10 +190,11 @@ class LeaderLog : public ReplicatedLog {
   void on_change_config(const ChangeConfig& wanted);
   void append_configuration(Configuration next);
   void configuration_changed();
-  // Whose majorities count: the configuration, unless too many of its voters were given up.
+  // Returns the configuration used for quorums. It is the current one, unless too many voters were declared permanently
+  // lost.
   const Configuration& deciders() const { return survivors_ ? *survivors_ : configuration(); }
   template <class Value>
-  uint64_t accepted_value(const Value& value) const {  // that a quorum of those which commit reaches
+  uint64_t accepted_value(const Value& value) const {  // Returns the highest value that a commit quorum has reached.
     return quorum_value(deciders(), value, accepting_);
   }
   void find_survivors();
@@ -218,9 +221,10 @@ class LeaderLog : public ReplicatedLog {
   Random& random_;
   const QuorumRule accepting_, electing_;
 
-  HardState hard_;  // hard_.commit is what was written, commit_ what is known
+  HardState hard_;  // hard_.commit is the persisted commit index, which may lag behind commit_.
   LogView log_;
-  LazyQueue<std::pair<LogIndex, Configuration>> configurations_;  // front: in force at the log's start
+  // The configurations in the log, by index. The first one applies at the start of the log.
+  LazyQueue<std::pair<LogIndex, Configuration>> configurations_;
   std::unique_ptr<Configuration> survivors_;
   LogIndex commit_;
   LogIndex applied_;
@@ -228,9 +232,9 @@ class LeaderLog : public ReplicatedLog {
   uint64_t last_time_ms_ = 0;
   bool suspect_ = false;
   bool suspect_written_ = false;
-  Term readmitted_in_;  // in this life
+  Term readmitted_in_;  // The term in which a leader last readmitted this replica. It is not persisted.
   bool damaged_ = false;
-  LogIndex told_commit_;  // by leaders while damaged: what is applied once it is mended
+  LogIndex told_commit_;  // The commit index learned while the state machine was corrupt. It applies after the repair.
 
   WriteSeq issued_;
   WriteSeq durable_;

@@ -10,26 +10,29 @@ namespace cairn::consensus {
 
 // ---- leader ----
 
-// Sorts out what an answer is worth. False: nothing.
+// Updates whether the follower is suspected of having lost entries. Returns false if the reply must be ignored.
 bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
   if (reply.incarnation < peer.life) return false;
   const bool new_life = reply.incarnation > peer.life;
   if (suspect) {
-    if (!peer.suspect && !new_life && reply.read_seq < peer.settled_round) return false;  // from before its readmission
+    // The reply predates the follower's readmission.
+    if (!peer.suspect && !new_life && reply.read_seq < peer.settled_round) return false;
     if (!peer.says_so || new_life) distrust(peer, reply.incarnation, true);
     return true;
   }
   if (!peer.suspect) return true;
   if (!new_life && peer.readmitted_from != 0 && reply.read_seq >= peer.readmitted_from) {
-    // It is readmitted, and its word of that is lost or still to come. An answer with a match has waited for its disk.
+    // The follower was readmitted, but its confirmation is lost or late. A reply with a match index is sent only after
+    // a disk sync, so it serves as confirmation.
     if (reply.match.value != 0) trust(peer);
     return true;
   }
-  if (!new_life) return !peer.says_so;  // else it was said before it knew
+  if (!new_life) return !peer.says_so;  // If the follower has since admitted a loss, this reply is outdated.
   if (peer.readmitted_from != 0) {
-    trust(peer);  // readmitted, and it ended before it could say so
+    trust(peer);  // The follower was readmitted, and restarted before confirming.
   } else {
-    distrust(peer, reply.incarnation, false);  // the life before it may have ended before it had written that it knows
+    // The follower may have restarted before it persisted that it is suspect.
+    distrust(peer, reply.incarnation, false);
   }
   return true;
 }
@@ -44,7 +47,7 @@ void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
   }
   if (!own_word) peer.wanted = std::max({peer.wanted, peer.match, commit_});
   peer.distrust(life, own_word);
-  // What it answers to this round it says after it was told.
+  // Start a new heartbeat round, to recognize the replies sent after the follower was told of its loss.
   if (!own_word) peer.settled_round = peer.round_wanted = ++as_leader()->round;
   if (peer.state != Progress::State::kSnapshot) peer.to_probe(peer.next);
 }
@@ -58,7 +61,7 @@ void LeaderLog::trust(Progress& peer) {
   maybe_commit();
 }
 
-// Along with whatever is sent to it, until it says itself that it is suspect.
+// Accompanies every message to a suspect follower, until the follower confirms that it has lost entries.
 void LeaderLog::tell_lost(const Progress& peer) {
   if (peer.suspect && !peer.says_so) send(peer.member.node, LostEntries{hard_.term, peer.life, peer.wanted});
 }
@@ -86,7 +89,8 @@ void LeaderLog::readmit_followers() {
   }
 }
 
-// Its former lives are over. What they had a part in is committed by now, or has another voter in a later term.
+// The follower's earlier incarnations have stopped. Whatever they acknowledged is either committed by now, or has moved
+// another voter to a later term.
 void LeaderLog::begin_readmission(Progress& peer) {
   CAIRN_ASSERT_MSG(peer.suspect && peer.says_so, "a follower is readmitted only when it knows of its loss");
   Leader& lead = *as_leader();
@@ -99,8 +103,8 @@ void LeaderLog::begin_readmission(Progress& peer) {
   }
 }
 
-// Every other voter was still in this term after the follower's former lives had ended, and no majority consists of
-// voters that have forgotten something.
+// Readmission is safe if every other voter has confirmed this term since the follower restarted, and the voters that
+// lost data do not form a majority.
 bool LeaderLog::forgotten_is_harmless(const Progress& peer) {
   if (CAIRN_PLANTED("readmitted-at-once")) return true;
   const Leader& lead = *as_leader();
@@ -126,7 +130,7 @@ void LeaderLog::on_readmitted(NodeId from, const Readmitted& message) {
 
 void LeaderLog::on_lost_entries(NodeId from, const LostEntries& message) {
   if (message.term != hard_.term || leader() != from || message.incarnation != incarnation_) return;
-  if (message.term == readmitted_in_) return;  // late: said before
+  if (message.term == readmitted_in_) return;  // A delayed message from before the readmission.
   on_suspect("entries up to " + std::to_string(message.index.value) + " are gone that it had acknowledged");
 }
 
@@ -137,7 +141,8 @@ void LeaderLog::on_readmission(NodeId from, const Readmission& message) {
     if (!configuration || durable_index_ < message.index) return;
     suspect_ = false;
     readmitted_in_ = hard_.term;
-    // The one that the log began with may be out of date. Entries behind `index` say what comes after it.
+    // The configuration at the start of this log may be outdated, so adopt the leader's. Entries after `index` still
+    // apply.
     const auto in_force = std::find_if(configurations_.rbegin(), configurations_.rend(),
                                        [&](const auto& known) { return known.first <= message.index; });
     if (in_force != configurations_.rend() && in_force->second != *configuration) {

@@ -1,4 +1,4 @@
-// Phases 1b and 2b, and what is learnt.
+// The acceptor (phases 1b and 2b) and the learner of Multi-Paxos.
 #include <algorithm>
 #include <utility>
 
@@ -31,7 +31,8 @@ MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
       chosen_time_ms_(last_time_ms_),
       accepted_(std::move(open)) {}
 
-// The ballots in which chosen values were accepted are forgotten. As in a promise, the promised one stands for them.
+// The log does not keep the ballots in which chosen values were accepted. The promised ballot replaces them, as it does
+// in a promise.
 std::vector<Entry> MultiPaxos::stored_entries() const {
   std::vector<Entry> tail;
   if (suspect_ || held_from() > first_index()) return tail;
@@ -48,17 +49,18 @@ void MultiPaxos::on_own_message(NodeId from, const Message& message) {
 
 // ---- phase 1 ----
 
-// It can be told all that it lacks.
+// A candidate may lead if this acceptor still holds every entry that the candidate lacks.
 bool MultiPaxos::may_win(const VoteRequest& claim) const { return claim.last_index >= log_.held_from().prev(); }
 
-// Only replicas that vote no more may know that their successors were chosen.
+// After a membership change, the former voters may be the only ones that know it was chosen. So they send a snapshot to
+// a lagging candidate.
 void MultiPaxos::lags(NodeId candidate) {
   if (self_is_voter() || damaged_ || !configuration().is_voter(candidate)) return;
   out_->need_snapshot.push_back({candidate, configuration().find(candidate)->replica});
 }
 
-// Other ballots lie between that of a leader and that of the candidate which it sends. A leader of one of these has not
-// given up its lease, so a promise to it binds. Older builds name the sender's ballot or an earlier one.
+// A leadership transfer overrides only the lease of the leader that started it, whose ballot is `last_term`. A leader
+// with a later ballot still holds its lease. Older builds send that ballot or an earlier one.
 void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
   VoteRequest claim = prepare.claim;
   claim.transfer = claim.transfer && promise_.term <= claim.last_term;
@@ -104,7 +106,7 @@ LogIndex MultiPaxos::accepted_through() {
 
 void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
   CAIRN_ASSERT_MSG(request.term == hard_.term && !as_leader(), "only the proposer of the promised ballot is followed");
-  LogIndex last = request.prev_index;  // that was taken
+  LogIndex last = request.prev_index;  // The last slot accepted from this request.
   for (const Entry& slot : request.entries) {
     if (slot.term != request.term || slot.index.value > accepted_through().value + kWindow) break;
     last = slot.index;
@@ -149,7 +151,8 @@ void MultiPaxos::learn(LogIndex up_to) {
 }
 
 void MultiPaxos::note_chosen(LogIndex up_to) {
-  // After a restart phase 1 begins with the voters that are known to be chosen: they must still be there.
+  // Persist the commit index after a membership change. Otherwise phase 1 after a restart could ask voters that no
+  // longer exist.
   const bool reconfigured = std::ranges::any_of(
       configurations_, [&](const auto& known) { return known.first > chosen_ && known.first <= up_to; });
   if (reconfigured) save_hard_state(false);
@@ -158,7 +161,7 @@ void MultiPaxos::note_chosen(LogIndex up_to) {
   accepted_.erase(accepted_.begin(), accepted_.upper_bound(up_to));
 }
 
-// The slots behind it stay: they were promised.
+// Accepted slots after the snapshot are kept, because a leader may have counted them.
 void MultiPaxos::on_snapshot_installed(const SnapshotInstalled& input) {
   if (input.index > commit_ && role() != Role::kFollower) step_down("a snapshot shows that others are ahead");
   LeaderLog::on_snapshot_installed(input);

@@ -2,7 +2,7 @@
 // all open slots, what it has to propose again. An acceptor takes slots in any order, and forgets none because of
 // another.
 //
-// The log holds the entries that are chosen. That of a candidate or leader goes on with what it proposes.
+// The log holds the chosen entries. On a candidate or leader, its own proposals follow them.
 #pragma once
 
 #include <map>
@@ -18,7 +18,7 @@ namespace cairn::consensus {
 // no proposals.
 class MultiPaxos final : public LeaderLog {
  public:
-  static constexpr uint64_t kWindow = 256;  // slots that an acceptor takes behind its first gap
+  static constexpr uint64_t kWindow = 256;  // An acceptor accepts at most this many slots after its first gap.
 
   using Slots = std::map<LogIndex, Entry>;
   static std::unique_ptr<MultiPaxos> recover(const Seat& seat, RecoveredState recovered);
@@ -29,7 +29,7 @@ class MultiPaxos final : public LeaderLog {
  private:
   void on_own_message(NodeId from, const Message& message) override;
 
-  // acceptor.cc: also the learner
+  // The acceptor and learner roles, in acceptor.cc.
   bool may_win(const VoteRequest& claim) const override;
   void lags(NodeId candidate) override;
   void append_entries(NodeId from, const AppendRequest& request) override;
@@ -61,17 +61,17 @@ class MultiPaxos final : public LeaderLog {
 
   LogIndex chosen_;  // above commit_index() only while the state machine is damaged
   uint64_t chosen_time_ms_ = 0;
-  Slots accepted_;        // behind chosen_
-  LogIndex through_;      // all slots up to here are chosen, or accepted in
-  Term through_term_;     // this ballot
-  LogIndex told_chosen_;  // in that ballot: a request may overtake those that fill the gap before it
+  Slots accepted_;        // The accepted slots after chosen_.
+  LogIndex through_;      // All slots up to this index are chosen, or accepted in through_term_.
+  Term through_term_;     // The ballot that through_ and told_chosen_ refer to.
+  LogIndex told_chosen_;  // The leader reported slots up to here as chosen. Some may not have arrived yet.
 
-  // Of a candidate.
+  // State that only a candidate uses.
   VoteRequest claim_;
-  std::map<NodeId, LogIndex> next_page_;  // of the voters that were asked
-  Slots picks_;                           // of the highest ballot that was reported
+  std::map<NodeId, LogIndex> next_page_;  // For each voter, the index at which the next page of its promise starts.
+  Slots picks_;                           // For each slot, the reported value with the highest ballot.
 
-  // Of a leader.
+  // The slots that a follower has accepted after a gap. Only a leader tracks them.
   struct Ahead {
     Incarnation life;
     std::set<LogIndex> slots;

@@ -1,4 +1,4 @@
-// Phases 1a and 2a, and what is chosen.
+// The proposer of Multi-Paxos: phases 1a and 2a, and deciding which slots are chosen.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -17,13 +17,14 @@ Term MultiPaxos::next_term() const { return ballot_after(hard_.term, self_); }
 void MultiPaxos::ask_for_term(const VoteRequest& claim) {
   CAIRN_ASSERT(campaigns_in(claim.term));
   claim_ = claim;
-  if (claim.transfer) claim_.last_term = std::get<Candidate>(role_).began_in;  // No acceptor compares last terms.
+  // Paxos does not compare last terms, so the field carries the transferring leader's ballot.
+  if (claim.transfer) claim_.last_term = std::get<Candidate>(role_).began_in;
   event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
   show({.kind = Step::kPrepare, .index = chosen_.next()});
   prepare_voters();
 }
 
-// Those that have not been asked yet: promises may tell of others.
+// Sends Prepare to the voters that have not been asked yet. It runs again when promises reveal new voters.
 void MultiPaxos::prepare_voters() {
   for (const Member& member : configuration().members()) {
     if (member.node == self_ || !configuration().is_voter(member.node)) continue;
@@ -67,7 +68,7 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
 // open. The old ones may be gone: the slot that ends the change can be chosen without any acceptor having learnt that.
 bool MultiPaxos::outgoing_must_elect() const { return configuration_index() > chosen_; }
 
-// The slots behind a change of voters were chosen by the new ones. So it goes on only with the promises of these.
+// Slots after a membership change were chosen by the new voters, so phase 1 ends only when those have promised too.
 void MultiPaxos::elected() {
   CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends phase 1");
   drop_proposals();
@@ -110,7 +111,7 @@ void MultiPaxos::append_to_log(Entry entry) {
   log_.append(std::move(entry));
 }
 
-// Behind chosen slots, an entry is as good as the value that it was made of.
+// For a chosen slot, the log entry is equivalent to the original value, which is no longer kept.
 Entry MultiPaxos::outgoing(LogIndex index) const {
   return index > chosen_ ? accepted_.at(index) : as_slot(log_.at(index), hard_.term);
 }
@@ -130,7 +131,7 @@ bool MultiPaxos::has_accepted(NodeId node, LogIndex index) {
   const Progress* peer = progress_of(node);
   if (peer == nullptr || peer->suspect) return false;
   if (peer->match >= index) return true;
-  // What a later life has lost of it, nobody would notice.
+  // Ignore acceptances from before the follower restarted, because a loss of those slots would go undetected.
   const auto ahead = ahead_.find(node);
   return ahead != ahead_.end() && ahead->second.life >= std::max(peer->life, liveness_.peer(node).incarnation) &&
          ahead->second.slots.contains(index);
@@ -140,7 +141,8 @@ bool MultiPaxos::has_accepted(NodeId node, LogIndex index) {
 LogIndex MultiPaxos::replicated_index() {
   LogIndex index = std::max(commit_, matched_by_quorum());
   const auto has_next = [&](NodeId node) -> uint64_t { return has_accepted(node, index.next()) ? 1 : 0; };
-  // Who has a gap before a change of voters may not know the change before it, and could not go on without this leader.
+  // Stop at a membership change. A follower with a gap before it may have missed the previous change, and could not
+  // elect a new leader.
   while (!ahead_.empty() && index < log_.last_index() && log_.at(index.next()).type != EntryType::kConfiguration &&
          accepted_value(has_next) == 1) {
     index = index.next();
@@ -155,7 +157,7 @@ void MultiPaxos::leader_committed(LogIndex before) {
   std::erase_if(ahead_, [](const auto& entry) { return entry.second.slots.empty(); });
 }
 
-// They stay accepted.
+// Removes unchosen entries from the log. They remain in accepted_.
 void MultiPaxos::drop_proposals() {
   if (log_.last_index() > chosen_) truncate_log(chosen_.next());
 }

@@ -17,10 +17,12 @@ namespace cairn::consensus {
 Term ballot_after(Term term, NodeId proposer);
 
 Entry as_slot(const Entry& value, Term ballot);
-Entry value_of(const Entry& slot);                                                    // of a malformed slot: a filler
-inline Entry filler(LogIndex index) { return {index, {}, EntryType::kNoOp, 0, {}}; }  // for a gap; it never counts
+Entry value_of(const Entry& slot);  // Returns a filler() if the slot is malformed.
+// Returns the no-op that fills a gap between slots.
+inline Entry filler(LogIndex index) { return {index, {}, EntryType::kNoOp, 0, {}}; }
 
-// The entry that a value makes behind one of that term and time. The term of one that does not count is odd.
+// Converts a chosen value into a log entry, given the term and time of the previous entry. A value that has lost its
+// predecessor becomes a no-op with an odd term.
 Entry in_order(Entry value, Term term_before, uint64_t time_before_ms);
 
 }  // namespace cairn::consensus

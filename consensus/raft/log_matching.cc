@@ -17,7 +17,7 @@ void Raft::append_to_log(Entry entry) {
   log_.append(std::move(entry));
 }
 
-// A follower takes entries only behind one that it shares with the leader.
+// A follower accepts entries only if the preceding entry matches the leader's.
 void Raft::append_entries(NodeId from, const AppendRequest& request) {
   CAIRN_ASSERT_MSG(request.term == hard_.term && !as_leader(), "only the leader of the present term is followed");
   // What is committed here equals the leader's log (leader completeness), so only what lies above is
@@ -46,7 +46,7 @@ void Raft::refuse_with_hint(NodeId to, const AppendRequest& request) {
   refuse_append(to, request, hint, log_.term_at(hint).value_or(Term{}));
 }
 
-// The entry is of a log that agrees with this one up to the entry before. A conflict deletes all that follows.
+// Requires: the logs match up to the previous entry. A conflicting entry is deleted with all later ones.
 void Raft::merge(const Entry& entry) {
   const auto term = log_.term_at(entry.index);
   if (entry.index <= commit_ || term == entry.term) return;

@@ -17,8 +17,8 @@ void Raft::on_own_message(NodeId from, const Message& message) {
   if (const auto* reply = std::get_if<VoteReply>(&message)) return on_vote_reply(from, *reply);
 }
 
-// 5.2: The first fit candidate of a term gets the vote. It hears so when the vote is durable, for a voter that forgot
-// it in a crash could elect a second leader.
+// 5.2: The first eligible candidate of a term gets the vote. The reply waits until the vote is durable, because a voter
+// that forgot it in a crash could elect a second leader.
 void Raft::on_vote_request(NodeId from, const VoteRequest& claim) {
   if (!give_term(from, claim, may_win(claim))) return;
   show({Step::kVoteGranted, from});

@@ -26,7 +26,8 @@ void Zab::show_with_zxid(Step kind, NodeId node, LogIndex index) {
 
 // ---- discovery ----
 
-// Discovery would mend any history. That only the best ones stand saves time, and hides mistakes of discovery.
+// Discovery could bring any candidate up to date, but electing one with the best history is faster. That would hide the
+// injected discovery bugs, so they lift the restriction.
 bool Zab::may_win(const VoteRequest& claim) const {
   return Raft::may_win(claim) || CAIRN_PLANTED("zab-keeps-own-history") || CAIRN_PLANTED("zab-history-in-part");
 }
@@ -40,7 +41,7 @@ void Zab::ask_for_term(const VoteRequest& claim) {
   send_to_voters(NewEpoch{claim});
 }
 
-// The epoch is accepted whatever the histories are. From here on this one does not change but by the new leader.
+// A follower accepts the epoch regardless of the candidate's history. From now on only the new leader changes its log.
 void Zab::on_new_epoch(NodeId from, const NewEpoch& message) {
   const AckEpoch ack{message.claim.term, log_.last_index(), log_.last_term(), configuration().encode()};
   if (CAIRN_PLANTED("zab-epoch-not-accepted") && ack.term > hard_.term) return send(from, ack);
@@ -64,7 +65,8 @@ void Zab::elected() {
   CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends discovery");
   if (discovery_.fetched) return;
   if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return synchronize();
-  // The quorum that was asked says nothing of a history with other voters. Whoever has that history wins the next time.
+  // This quorum is not valid for a history with different voters. Step down, so that the node with that history wins
+  // the next election.
   if (discovery_.best.configuration != configuration().encode()) return step_down("a better history has other voters");
   discovery_.fetched = commit_;
   event(Event::Kind::kPhase, discovery_.holder, discovery_.best.last_index, "discovery: takes over a better history");
@@ -82,7 +84,7 @@ void Zab::on_history_request(NodeId from, const HistoryRequest& request) {
   send(from, History{std::move(part)});
 }
 
-// What it replaces here cannot be committed: the best history of a quorum has all that is.
+// Overwriting local entries is safe, because the best history in a quorum contains all committed entries.
 void Zab::on_history(NodeId from, const AppendRequest& part) {
   if (!campaigns_in(part.term) || from != discovery_.holder || discovery_.fetched != part.prev_index) return;
   if (part.entries.empty() || !well_formed(part) || log_.term_at(part.prev_index) != part.prev_term) return;
@@ -121,7 +123,7 @@ void Zab::leader_committed(LogIndex before) {
               std::to_string(commit_.value - lead.noop.value));
     show_with_zxid(Step::kBroadcast, {}, commit_);
   }
-  // In a busy group the next proposal carries it.
+  // Under load, skip the COMMIT message, because the next proposal carries the commit index.
   const Instant previous = std::exchange(committed_at_, now_);
   if (before >= lead.noop && now_ > previous && now_ < previous + options_.commit_notice_delay) return;
   for (const Progress& peer : lead.peers) {
@@ -129,7 +131,8 @@ void Zab::leader_committed(LogIndex before) {
   }
 }
 
-// It may have overtaken the proposal. An entry of the leader's epoch proves that the history up to it is the leader's.
+// A COMMIT may arrive before its proposal. Commit only up to an entry of the leader's epoch, which proves that the logs
+// match up to there.
 void Zab::on_commit(NodeId from, const Commit& commit) {
   if (commit.term != hard_.term || leader() != from) return;
   const LogIndex index = std::min(commit.index, log_.last_index());

@@ -14,7 +14,7 @@
 
 namespace cairn::consensus {
 
-// Invariant: only a candidate discovers, and its log has the better history as far as it has fetched that.
+// Invariant: only a candidate runs discovery, and its log matches the best history up to Discovery::fetched.
 class Zab final : public Raft {
  public:
   using Raft::Raft;
@@ -32,18 +32,20 @@ class Zab final : public Raft {
   void on_history(NodeId from, const AppendRequest& part);
   void on_commit(NodeId from, const Commit& commit);
   void synchronize();
-  void show_with_zxid(Step kind, NodeId node, LogIndex index);  // of that entry of the log
+  // Records a diagnostic event with the zxid of the entry at `index`.
+  void show_with_zxid(Step kind, NodeId node, LogIndex index);
 
-  // Of a candidate.
+  // A candidate's state during the discovery phase.
   struct Discovery {
-    NodeId holder;  // of the best history so far
+    NodeId holder;  // The node with the most recent history seen so far.
     AckEpoch best;
-    std::optional<LogIndex> fetched;  // the log here equals it up to there; nullopt: the quorum is not complete
+    // The local log matches that history up to this index. Unset until a quorum has answered.
+    std::optional<LogIndex> fetched;
   };
   Discovery discovery_;
-  NodeId left_out_;  // of this discovery: its history could not be had in the one before
+  NodeId left_out_;  // This discovery ignores this node, because fetching its history failed last time.
 
-  Instant committed_at_ = 0;  // of a leader
+  Instant committed_at_ = 0;  // When this leader last advanced its commit index.
 };
 
 }  // namespace cairn::consensus

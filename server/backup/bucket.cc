@@ -19,12 +19,12 @@
 namespace cairn::server::backup {
 namespace {
 
-constexpr int kBucketTries = 8;  // with 13 s of pauses
+constexpr int kBucketTries = 8;  // The backoff between the tries adds up to 13 s.
 constexpr uint64_t kFirstPauseMs = 100;
 constexpr long kConnectSeconds = 10, kStallSeconds = 20;
 constexpr long kNotImplemented = 501;
 
-// With what it needs itself it takes 6 MiB of memory, so it is loaded for the first bucket.
+// libcurl and its dependencies take 6 MiB of memory, so they are loaded only when a bucket is first used.
 struct Libcurl {
   void* const file = ::dlopen("libcurl.so.4", RTLD_NOW | RTLD_LOCAL);
   template <class Function>
@@ -55,7 +55,7 @@ Result<BucketLogin> read_login(const std::string& path, const std::string& store
   return login ? std::move(login) : with_context(login.error(), path);
 }
 
-// What the next such element holds; `xml` goes on behind it.
+// Returns the content of the next element called `name`, and advances `xml` past it.
 std::optional<std::string_view> take_element(std::string_view& xml, std::string_view name) {
   const size_t open = xml.find(fmt::format("<{}>", name)), close = xml.find(fmt::format("</{}>", name), open);
   if (close == std::string_view::npos) return std::nullopt;
@@ -127,7 +127,7 @@ class BucketObjects final : public ObjectStore {
       std::string_view xml = reply.body;
       while (const auto item = take_element(xml, "Contents")) {
         const std::string key = element(*item, "Key"), size = element(*item, "Size");
-        // What is called otherwise is somebody else's.
+        // Skip objects whose names Cairn cannot have created.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
         if (name.empty() || percent_encode(name) != name) continue;
         std::from_chars(size.data(), size.data() + size.size(), found[name]);
@@ -136,7 +136,7 @@ class BucketObjects final : public ObjectStore {
       }
       const std::string more = element(reply.body, "IsTruncated"), next = element(reply.body, "NextContinuationToken");
       if (more == "false" && xml.contains("</ListBucketResult>")) return found;
-      // A part of a listing would let the sweep take chunks that are needed.
+      // Fail on an incomplete listing, because garbage collection would then delete chunks that are in use.
       if (more != "true" || next.empty() || std::exchange(token, next) == next)
         return Error{ErrorCode::kIoError, "S3 gives a malformed listing of " + folder};
     }
@@ -152,7 +152,7 @@ class BucketObjects final : public ObjectStore {
 
  private:
   struct Question {
-    std::string method, key;  // Without a key it is about the bucket.
+    std::string method, key;  // An empty key addresses the bucket itself.
     std::string query = {};   // sorted and escaped
     std::string_view body = {};
     bool only_new = false;
@@ -191,7 +191,8 @@ class BucketObjects final : public ObjectStore {
             fmt::format("S3 answers {} to {}: {}", reply.status, what, why.substr(0, kShownBytes))};
   }
 
-  // Every request may be repeated. The credentials may change at any time.
+  // Sends a request with retries, since all requests are idempotent. Each try rereads the credentials, which may be
+  // rotated.
   Result<Reply> ask(const Question& question) {
     const Headers of_body = headers_of_body(question);
     for (int tries = 1;; ++tries) {
@@ -254,7 +255,7 @@ class BucketObjects final : public ObjectStore {
     Reply reply;
     libcurl().easy_reset(curl);  // The connection stays.
     libcurl().easy_setopt(curl, CURLOPT_URL, url.c_str());
-    libcurl().easy_setopt(curl, CURLOPT_PROXY, "");  // whatever the environment says
+    libcurl().easy_setopt(curl, CURLOPT_PROXY, "");  // Ignore proxy environment variables.
     libcurl().easy_setopt(curl, CURLOPT_CUSTOMREQUEST, question.method.c_str());
     libcurl().easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
     libcurl().easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
@@ -291,7 +292,7 @@ class BucketObjects final : public ObjectStore {
   const GoOn go_on_;
   std::string scheme_, endpoint_, bucket_, prefix_;  // "https://", "h:1", "bucket", "" or "prefix/"
   bool has_unanswered_removal_ = false;
-  std::vector<std::unique_ptr<BucketObjects>> helpers_;  // of get_all(); each has a connection of its own
+  std::vector<std::unique_ptr<BucketObjects>> helpers_;  // Extra connections for the parallel reads of get_all().
   const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{libcurl().easy_init(), libcurl().easy_cleanup};
 };
 

@@ -34,11 +34,11 @@ Result<std::vector<Summary>> list_backups(const Store& store);
 // The catalog is only a cache of the manifests' summaries, so it may be absent, old or damaged.
 Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
 
-// Returns the newest backup but `id` whose manifest can be read, if there is one. Its notes name only losses whose
-// backups exist.
+// Returns the newest backup other than `id` that has a readable manifest, if any. Its retention notes omit key losses
+// whose backups no longer exist.
 Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id);
 
-// Removes what the nodes have told each other through the store. Requires: no other job runs.
+// Removes the partial manifests that nodes exchange through the store during a backup. Requires: no other job runs.
 Result<void> remove_parts(const Store& store);
 // Removes the chunks that no manifest names, and what earlier backup jobs have left in the store. Returns the number of
 // bytes freed. Requires: no other job runs.

@@ -25,7 +25,7 @@ void fields(Io& io, StoredManifest& m) {
   io.added_later(m.notes);
 }
 
-// The names become those of files and objects.
+// Validates a manifest entry, because its names are used as file paths and object keys.
 bool is_sound(const SavedFile& file) {
   return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_own_name) &&
          file.chunks.size() == file.bytes / kChunkBytes + (file.bytes % kChunkBytes != 0 ? 1 : 0);
@@ -121,7 +121,7 @@ std::string only_skipped_backups_text(std::string_view newest_id) {
       newest_id);
 }
 
-// Only a reading tells whether an archived chunk was thawed.
+// A listing does not show whether an archived chunk is readable, so such chunks are read.
 Result<void> Manifest::check_present(const Store& store) const {
   CAIRN_TRY(const Listing present, store.sound_chunks());
   for (const SavedRange& saved : ranges) {

@@ -65,7 +65,8 @@ class DirectoryObjects final : public ObjectStore {
     return done;
   }
 
-  // Other nodes may write the same name, so each has a draft of its own. One that is left behind is listed and swept.
+  // Writes through a uniquely named temporary file, because other nodes may write the same object. Garbage collection
+  // removes abandoned ones.
   Result<void> put_through_draft(const std::string& name, std::string_view bytes, bool replace) {
     const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
     CAIRN_TRY(const std::string mark, random_bytes(8));
@@ -97,7 +98,7 @@ std::vector<Result<std::string>> ObjectStore::get_all(std::span<const std::strin
   return all;
 }
 
-// It is never made here: that would hide a share that is not mounted.
+// Never creates the directory, because that would hide an unmounted network share.
 Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path) {
   CAIRN_TRY(const bool exists, storage::make_real_file_system()->exists(path));
   if (!exists) return Error{ErrorCode::kIoError, "there is no directory " + path};

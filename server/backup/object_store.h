@@ -24,13 +24,15 @@ namespace cairn::server::backup {
 
 inline constexpr size_t kObjectBytesMax = size_t{256} << 20;
 
-// In a Listing, in place of the size: the object is in an archive, and can be read only if somebody has thawed it.
+// Replaces the size in a Listing for an object in an archive storage class, which must be restored before it can be
+// read.
 inline constexpr uint64_t kArchivedObject = UINT64_MAX;
 inline constexpr size_t kReadsAtOnce = 16;
 
 // The names in a folder, each with the size of its object.
 using Listing = std::map<std::string, uint64_t, std::less<>>;
-using GoOn = std::function<Result<void>()>;  // Long work calls a GoOn now and then, and ends if it returns an error.
+// A cancellation check. Long operations call it regularly, and stop if it returns an error.
+using GoOn = std::function<Result<void>()>;
 
 // Names are NAME or FOLDER/NAME, and need no escapes. Every call may block. Thread safety: one thread at a time.
 class ObjectStore {

@@ -26,7 +26,7 @@ class CheckedSink final : public transfer::Sink {
     constexpr uint64_t kSmallKeysBetweenLooks = 256;
     if (!piece.whole.empty() && piece.key.offset % kSmallKeysBetweenLooks != 0) return next_.take(piece);
     CAIRN_TRY_VOID(go_on_());
-    size_t bytes = transfer::kPieceBytesMax + piece.key.name.size();  // with room for the words around them
+    size_t bytes = transfer::kPieceBytesMax + piece.key.name.size();  // Allows for the command's other arguments.
     for (const std::string& item : piece.value.items) bytes += item.size();
     if (bytes <= LocalSession::kRestoreCommandBytesMax) return next_.take(piece);
     return Error{ErrorCode::kUnsupported, fmt::format("the key {} has an element that fits into no command",
@@ -146,8 +146,8 @@ Result<Census> BackupReader::rehearse(const CutPart& part, uint64_t now_ms, cons
   return read(part, now_ms, directory, nowhere);
 }
 
-// What was read may differ from the manifest for good reasons: keys have become due, or copies were merged. Then each
-// copy is counted once more, as the backup has counted it.
+// The keys read may legitimately differ from the manifest, because some have expired or replicas were merged. Each
+// saved replica is then recounted in the way the backup counted it.
 Result<void> BackupReader::check_census(const CutPart& part, const Census& read) {
   auto image = files_->images.begin();
   for (const SavedRange& saved : manifest_.ranges) {
@@ -166,7 +166,7 @@ Result<void> BackupReader::check_census(const CutPart& part, const Census& read)
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
                            const Progress& progress) {
   CAIRN_TRY_VOID(manifest.check_present(store));
-  // It goes on behind a damaged chunk, so that the store notes them all.
+  // Continue after a corrupt chunk, so that all of them get marked in the store.
   Result<void> sound;
   const uint64_t total = manifest.bytes();
   uint64_t done = 0;

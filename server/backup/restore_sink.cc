@@ -56,7 +56,7 @@ Result<void> RestoreSink::take(const Piece& piece) {
   return piece.first() ? begin_series(*database, piece) : extend_series(*database, piece);
 }
 
-// A sample may pass the keyspace's retention on its way.
+// Ignores errors for time series samples that have aged out of the retention during the restore.
 Result<void> RestoreSink::send(uint64_t database, const transfer::Key& key, transfer::Request request) {
   request.done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
     for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
@@ -77,7 +77,7 @@ Result<void> RestoreSink::merge(uint64_t database, const Piece& piece) {
   return send(database, piece.key, std::move(request));
 }
 
-// Until its last piece the series takes every sample, also twice.
+// Until its last piece arrives, the series accepts duplicate samples, so that requests can be retried.
 Result<void> RestoreSink::begin_series(uint64_t database, const Piece& piece) {
   constexpr uint16_t kRdbVersion = 9;
   series::Dumped begun = piece.value.series;
@@ -142,7 +142,7 @@ Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
   return send(database, piece.key, std::move(end));
 }
 
-// Both keys of a rule share a slot, so this range has had them.
+// The source and destination of a compaction rule share a slot, so both were restored with this range.
 Result<void> RestoreSink::make_rules() {
   for (const auto& [name, rules] : rules_) {
     const auto& [database, source] = name;

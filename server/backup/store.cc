@@ -114,7 +114,7 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
   return replace ? objects_->put(std::string(kLabelCopyName), label, true) : Result<void>();
 }
 
-// Either copy of the label opens the store. A writer mends the other one.
+// The store's label file exists twice, and either copy suffices. A writer repairs the other one.
 Result<void> Store::read_label(const std::vector<std::string>& keys, std::string_view writer) {
   const Result<std::string> first = load_label(*objects_, kLabelName);
   if (first && writer.empty()) return take_label(*first, keys, writer);
@@ -203,7 +203,7 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
 
 void Store::note_damage(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
 
-// A note goes when its chunk reads well again. The sweep takes those that concern no backup.
+// A corruption mark is removed if its chunk is readable again. Garbage collection removes the marks of unused chunks.
 Result<Listing> Store::sound_chunks() const {
   CAIRN_TRY(Listing chunks, objects_->list("chunks"));
   CAIRN_TRY(const Listing damaged, objects_->list("damaged"));
@@ -219,7 +219,8 @@ Result<Listing> Store::sound_chunks() const {
   return chunks;
 }
 
-// go_on_ is asked behind the list and before each removal. So the list was in the store before any later job began.
+// The lease is checked after writing the list of chunks and before each deletion. So any later job is sure to see the
+// list.
 Result<void> Store::remove_chunks(const std::vector<std::string>& names) const {
   if (names.empty()) return {};
   CAIRN_TRY(const std::string mark, random_bytes(8));

@@ -80,7 +80,7 @@ void AioReader::await_completions() {
                           });
 }
 
-// A read that has failed or is short goes the other way too, which tells why.
+// A failed or short read is repeated by the fallback reader, which reports the proper error.
 void AioReader::reap() {
   eventfd_t signalled = 0;
   (void)::eventfd_read(completions_.native_handle(), &signalled);
@@ -90,7 +90,7 @@ void AioReader::reap() {
   std::vector<std::pair<Read, int64_t>> ended;
   for (const io_event& event : std::span(events).first(static_cast<size_t>(std::max<int64_t>(count, 0))))
     ended.emplace_back(take(event.data), event.res);
-  submit();  // The device works on while the commands run.
+  submit();  // Keep the disk busy while the callbacks run.
   for (auto& [read, result] : ended)
     std::cmp_equal(result, read.out.size()) ? read.done(read.out.size()) : pass_on(std::move(read));
 }

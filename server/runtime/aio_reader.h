@@ -14,7 +14,8 @@
 namespace cairn::server {
 
 // Reads files that were opened with OpenMode::kReadDirect. All reads of one iteration of the event loop go to the
-// kernel with one call. Thread safety: on the loop. The destructor waits for the reads under way, and runs no `done`.
+// kernel with one call. Thread safety: event loop only. The destructor waits for the reads under way, and runs no
+// `done`.
 class AioReader final : public storage::AsyncReader {
  public:
   // Null: the kernel refuses AIO. `otherwise` serves the reads that the kernel does not begin at once, and outlives

@@ -7,11 +7,12 @@
 
 namespace cairn::server {
 
-using ConfigValues = std::vector<std::pair<std::string, std::string>>;  // key, value as a file would have it
+// Pairs of a setting's name and its value, in the syntax of the configuration file.
+using ConfigValues = std::vector<std::pair<std::string, std::string>>;
 
 struct ConfigChange {
   std::string key;
-  std::string before, after;  // as shown to people: secrets are "(set)" or empty
+  std::string before, after;  // The values for display. A secret appears as "(set)" or empty.
 };
 
 }  // namespace cairn::server

@@ -15,7 +15,7 @@ class SpareMemoryPurger {
   static constexpr Duration kPeriod = 10 * kSecond;
   static constexpr uint64_t kKept = 32u << 20;
 
-  // `free_bytes`: kept for reuse at the moment. True: more than kKept of it was free during all of the last period.
+  // Records how much free memory the allocator holds. Returns true if that stayed above kKept for a whole period.
   bool spared(uint64_t free_bytes, Instant now) {
     if (began_ == 0) began_ = now;
     least_ = std::min(least_, free_bytes);
@@ -31,14 +31,14 @@ class SpareMemoryPurger {
   uint64_t least_ = ~0ull;
 };
 
-// Whether huge pages pay (server/main.cc asks for them). In a node without data, a few bytes would take 2 MiB each; and
-// what is given back of such a page, the kernel fills up again in time. Pure.
+// Decides whether to use transparent huge pages. They waste memory on a nearly empty node, because a few bytes can
+// occupy 2 MiB, and the kernel refills the parts of a huge page that the allocator has released.
 class HugePages {
  public:
   static constexpr uint64_t kFrom = 32u << 20, kBelow = 24u << 20;
   static constexpr uint64_t kSmall = 64u << 20;
 
-  // `allocated`: memory in use. True: wanted() has changed.
+  // Takes the bytes currently allocated, and returns whether wanted() has changed.
   bool look(uint64_t allocated) {
     const bool before = wanted_;
     wanted_ = allocated >= (wanted_ ? kBelow : from_);
@@ -69,7 +69,7 @@ struct AllocatorFacts {
   uint64_t resident = 0;   // Bytes of the pages that the allocator has from the system.
   uint64_t unused = 0;     // Bytes of resident pages without allocations, kept for reuse.
   uint64_t metadata = 0;   // Bytes of the allocator's own bookkeeping.
-  // What the program could have without asking the system.
+  // Returns the bytes that can be allocated without new pages from the kernel.
   uint64_t free() const { return resident - std::min(resident, allocated + metadata); }
 };
 AllocatorFacts allocator_facts();

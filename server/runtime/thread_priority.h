@@ -1,4 +1,4 @@
-// What runs first when the processors are busy.
+// Sets the CPU scheduling priority of threads.
 #pragma once
 
 namespace cairn::server {

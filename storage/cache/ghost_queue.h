@@ -1,4 +1,4 @@
-// Remembers which blocks have passed the cache by lately: the ghost queue of S3-FIFO.
+// The ghost queue of S3-FIFO: remembers recently seen blocks that the cache does not hold.
 #pragma once
 
 #include <algorithm>
@@ -10,18 +10,18 @@
 
 namespace cairn::storage {
 
-// A hash table of fingerprints, each with the number of its passing. A full bucket forgets its oldest, and two blocks
-// may share a fingerprint. Both are rare, and only change which block the cache takes. Its memory follows the blocks
-// that the cache holds, however many pass by. Not thread safe.
+// A hash table of block fingerprints with insertion numbers. A full bucket drops its oldest entry, and fingerprints may
+// collide, but both only affect which blocks get cached. Its size is proportional to the cache. Not thread safe.
 class GhostQueue {
  public:
-  // Makes the size suit a cache of so many blocks. A change of the size forgets all, and is rare.
+  // Resizes the table for a cache of `blocks` blocks. An actual resize is rare, and drops all entries.
   void fit(size_t blocks);
   void add(uint64_t block);
   void remove(uint64_t block);
   // Whether the block was added, and fewer than `window` others since.
   bool has(uint64_t block, size_t window) const;
-  // Returns what it takes, or would take after fit(blocks) if that is more. So its owner makes room block by block.
+  // Returns the current memory use, or that after fit(blocks) if larger. This lets the cache free memory gradually
+  // before a resize.
   size_t claimed_bytes(size_t blocks) const { return std::max(size_, blocks) * sizeof(Bucket); }
 
  private:
@@ -39,7 +39,7 @@ class GhostQueue {
 
   std::unique_ptr<Bucket[], Free> buckets_;
   size_t size_ = 0;
-  uint32_t passings_ = 0;  // It wraps around.
+  uint32_t passings_ = 0;  // Counts insertions, and wraps around.
 };
 
 }  // namespace cairn::storage

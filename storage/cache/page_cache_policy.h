@@ -8,21 +8,21 @@
 
 namespace cairn::storage {
 
-// A lookup that misses the block cache first *probes* the page cache, with a read that may not wait. A probe that
-// misses costs more than the read from the device that follows. So while most probes miss, only a sample is made.
+// A lookup that misses the block cache first *probes* the page cache with a non-blocking read. A failed probe costs
+// more CPU time than the disk read that follows, so while most probes fail, only a sample of lookups probe.
 //
-// A read through the page cache costs twice the processor time of a direct read, but only it can fill the page cache.
-// So reads are direct only when the page cache has had its chance: it was offered a quarter of the data, or as much as
-// there is memory, and still nearly all probes miss. The samples go on filling it, and end direct reads if they hit.
+// A buffered read costs more CPU time than direct I/O, but only buffered reads fill the page cache. So direct I/O
+// starts after a trial: a quarter of the data (at most the machine's memory) was read buffered, and nearly all probes
+// still miss. Sampled probes continue, and switch direct I/O off when they hit.
 //
-// All decisions follow from one smoothed share of hits. That share also rises by chance, so a useful spell does not
-// begin the trial of the page cache anew: it takes back only as many bytes as it offers.
+// All decisions use one smoothed hit rate. It can rise by chance, so a period of hits does not restart the trial. It
+// only subtracts the bytes that are read during that period.
 //
 // Pure. Not thread safe.
 class PageCachePolicy {
  public:
-  static constexpr uint32_t kWindow = 256;      // The share of hits is smoothed over about so many probes.
-  static constexpr uint32_t kSampleEvery = 32;  // While most probes miss, one of so many lookups probes.
+  static constexpr uint32_t kWindow = 256;      // The hit rate is averaged over about this many probes.
+  static constexpr uint32_t kSampleEvery = 32;  // While most probes miss, one of this many lookups probes.
 
   struct Options {
     bool batches_reads = false;  // Reads through the page cache are submitted together, so they need no probe to start.
@@ -59,8 +59,9 @@ class PageCachePolicy {
   const std::function<uint64_t()> data_bytes_;
   double hit_share_ = 1;
   uint32_t lookups_ = 0, useless_probes_ = 0;
-  uint64_t offered_bytes_ = 0;         // The page cache was offered so much in vain.
-  uint64_t trial_bytes_ = UINT64_MAX;  // So much ends its trial. It never ends where direct reads are impossible.
+  uint64_t offered_bytes_ = 0;  // The bytes read through the page cache while it hardly ever hit.
+  // Direct I/O starts when offered_bytes_ reaches this. It stays unlimited if direct I/O is unavailable.
+  uint64_t trial_bytes_ = UINT64_MAX;
   bool samples_ = false, direct_ = false;
 };
 

@@ -6,8 +6,8 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kPassShare = 16;  // A pass is worth its cost if one in so many rows is due.
-constexpr int kTimeBits = 6;         // Distances in time keep so many significant bits.
+constexpr uint64_t kPassShare = 16;  // A scan is worthwhile once one in this many rows has expired.
+constexpr int kTimeBits = 6;         // Distances in time keep this many significant bits.
 }  // namespace
 
 void DuePass::begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms) {
@@ -24,11 +24,12 @@ bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
     is_paused_ = true;
     return false;
   }
-  if (key < next_key_) return true;  // A leg that also counts the rows begins with the first one.
+  if (key < next_key_) return true;  // A scan that also counts rows restarts at the first key.
   ++rows_;
   if (expiry_ms == 0 || expiry_ms < from_ms_) return true;
   if (expiry_ms < taken_ms_ - std::min(taken_ms_, DueRows::kPreciseMs)) {
-    overdue_.add(key, from_ms_, now_ms_);  // With one time they share a slot, which takes less memory.
+    // Giving all expired rows one time puts them in one bucket, which saves memory.
+    overdue_.add(key, from_ms_, now_ms_);
     return true;
   }
   later_.add(key, expiry_ms, now_ms_);
@@ -46,7 +47,7 @@ void DuePass::end_leg(DueRows& index, uint64_t read_bytes) {
   index.defer_fill(std::max(began_ms_, now_ms_), next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
 }
 
-// That is when so many rows will be due, or all that expire, unless the longest wait ends before.
+// Returns when `rows_wanted` rows, or all expiring ones, will have expired, capped by the longest allowed delay.
 uint64_t DuePass::next_pass_ms(uint64_t rows_wanted) const {
   if (read_bytes_ <= limits_.free_bytes) return 0;
   uint64_t ms = 0, rows = 0;

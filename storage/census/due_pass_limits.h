@@ -1,4 +1,4 @@
-// When a pass for due rows is worth its cost. See DuePass.
+// Limits how often a tablet is scanned for expiring rows. See DuePass.
 #pragma once
 
 #include <cstdint>
@@ -6,9 +6,10 @@
 namespace cairn::storage {
 
 struct DuePassLimits {
-  uint64_t leg_bytes_min = 16U << 10;  // A leg with fewer bytes of due rows would cost more to begin than to go.
-  uint64_t free_bytes = 1U << 20;      // A pass that reads no more than this never waits.
-  // A longer pass waits at most a second for each so many further bytes. It is above 0.
+  // A scan segment may collect at least this many bytes of expired rows, to repay its setup cost.
+  uint64_t leg_bytes_min = 16U << 10;
+  uint64_t free_bytes = 1U << 20;  // A scan that reads at most this much is never postponed.
+  // A larger scan is postponed by at most one second per this many additional bytes. It must be positive.
   uint64_t bytes_per_second = 32U << 10;
 };
 

@@ -9,8 +9,8 @@
 
 namespace cairn::storage {
 namespace {
-constexpr size_t kSlotBytes = 112;    // of a slot without rows, about
-constexpr uint64_t kWidthShare = 64;  // a slot is at least so many times narrower than its distance from now
+constexpr size_t kSlotBytes = 112;    // The approximate memory of an empty time bucket.
+constexpr uint64_t kWidthShare = 64;  // A bucket spans at most 1/N of its distance from now.
 constexpr uint64_t kWiden = 8;
 constexpr size_t kRowHeader = 12;
 constexpr size_t kPieceBytes = 32u << 10;
@@ -27,7 +27,7 @@ DueRow row_at(const std::string& rows, size_t at) {
 }
 }  // namespace
 
-// A narrow slot is looked at when it has ended, a wide one when it begins.
+// Returns when to process the bucket for `expiry_ms`: a narrow bucket at its end, and a wide one at its start.
 uint64_t DueRows::look_at(uint64_t expiry_ms, uint64_t now_ms) {
   const uint64_t distance = expiry_ms - std::min(expiry_ms, now_ms);
   if (distance <= kWidthShare * kPreciseMs) return (expiry_ms / kPreciseMs + 1) * kPreciseMs;
@@ -71,8 +71,9 @@ void DueRows::drop(Slots::iterator slot) {
   CAIRN_ASSERT_MSG(slots_.empty() == (bytes_ == 0), "the bytes are those of the slots");
 }
 
-// The latest slots go until there is some room again. No row of a slot expires earlier than one narrow slot before it
-// is looked at. A slot that is most of the index loses only some rows: no later fill would find room for all of them.
+// Drops the latest buckets until an eighth of the limit is free. No row expires more than kPreciseMs before its
+// bucket's time. A bucket that makes up most of the index is only truncated, because no refill could ever hold it
+// whole.
 void DueRows::keep_within(size_t bytes) {
   if (bytes_ <= bytes) return;
   const size_t wanted = bytes - bytes / 8;
@@ -92,7 +93,7 @@ void DueRows::keep_within(size_t bytes) {
   }
 }
 
-// Rows of a slot that has lost some are taken first. A fill before that would bring the same ones again.
+// A truncated bucket must be consumed before a refill, which would otherwise find the same rows again.
 bool DueRows::needs_fill(uint64_t by_ms) const {
   return by_ms >= complete_until_ms_ && !slots_.contains(complete_until_ms_ + kPreciseMs);
 }
@@ -138,7 +139,7 @@ void DueRows::clear() {
   fill_at_ms_ = 0;
 }
 
-// Whole slots move: a row may stand in any that is looked at in time.
+// Buckets are moved whole, since a row may be in any bucket that is processed early enough.
 void DueRows::fill(DueRows&& other) {
   complete_until_ms_ = std::min(complete_until_ms_, other.complete_until_ms_);
   for (auto& [at, slot] : std::exchange(other.slots_, {})) {

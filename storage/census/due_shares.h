@@ -1,4 +1,4 @@
-// Divides the memory for indexes of due rows among the tablets that need it.
+// Divides one memory limit among the expiry indexes of all tablets.
 #pragma once
 
 #include <cstddef>
@@ -16,12 +16,13 @@ class DueShares {
  public:
   explicit DueShares(size_t bytes_max) : bytes_max_(bytes_max), room_(bytes_max) {}
 
-  // An index must leave before it dies.
+  // An index must be removed before it is destroyed.
   void join(DueRows& index) { indexes_.insert(&index); }
   void leave(DueRows& index) { indexes_.erase(&index); }
   // Tells that rows were added to `index`, which had `bytes_before`. Any index may shrink.
   void grew(const DueRows& index, size_t bytes_before);
-  size_t share_of(const DueRows& index) const;  // What the index could keep if it had rows without end.
+  // Returns the size to which `index` could grow, given the other indexes.
+  size_t share_of(const DueRows& index) const;
   size_t bytes() const;
 
  private:

@@ -29,7 +29,7 @@ void RowCensus::flushed(uint64_t memtable) {
   parts_.erase(parts_.begin());
 }
 
-// What was written before counts nowhere any more; its memtables are still flushed, as nothing.
+// Earlier writes no longer count. Their sealed memtables are still flushed, so those stay listed with a zero sum.
 void RowCensus::cleared(uint64_t next) {
   cleared_ = parts_.back().memtable;
   table_lookups_ += parts_.back().lookups;
@@ -61,7 +61,7 @@ RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
   return RowSum{} - before;
 }
 
-// A count that is under way would lack that lookup too.
+// A running scan depends on the abandoned lookup too, so its result is discarded.
 void RowCensus::lost() {
   known_ = false;
   lost_ = parts_.back().memtable;
@@ -90,7 +90,7 @@ std::optional<RowSum> RowCensus::tables() const {
   const bool sure = table_lookups_ == 0 && std::ranges::all_of(parts_, [&](const Part& part) {
                       return part.lookups == 0 || part.memtable > covered_;
                     });
-  // A count has mended only the total. The error of a memtable's sum is in `tables_` until that memtable is flushed.
+  // A scan corrects only the total. `tables_` compensates for a memtable's wrong sum until that memtable is flushed.
   const bool apart = parts_.front().memtable > std::min(lost_, covered_);
   return known_ && sure && apart ? std::optional(tables_) : std::nullopt;
 }

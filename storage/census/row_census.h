@@ -1,4 +1,4 @@
-// The number of counted rows of a tablet, without reading them.
+// Maintains a tablet's row count incrementally, without scanning it.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace cairn::storage {
 
-// Bookkeeping only: whoever writes, seals, flushes, clears and looks up rows says so here.
+// This class only does the arithmetic. Its owner reports every write, memtable switch, flush, clear and lookup.
 //
 // The total is what the SSTables hold plus what each memtable has changed. A write to a row that the memtable has is
 // exact at once. The first write to a row in a memtable counts as if the row had not been there; a lookup below that
@@ -19,7 +19,8 @@ namespace cairn::storage {
 // Invariant: each lookup that has begun is counted once, with its memtable or, when that is gone, with the SSTables.
 class RowCensus {
  public:
-  // `tables`: what the SSTables hold; nullopt: not known, somebody has to count. `memtable` takes the next writes.
+  // `tables` is the count in the SSTables, or nullopt if that needs a scan. `memtable` is the id of the mutable
+  // memtable.
   RowCensus(std::optional<RowSum> tables, uint64_t memtable);
 
   void wrote(RowTag before, RowTag after) { changed(RowSum::of(after) - RowSum::of(before)); }
@@ -28,14 +29,14 @@ class RowCensus {
     if (count_) count_->since += change;
   }
   void sealed(uint64_t next);            // memtable `next` takes the writes from now on
-  void flushed(uint64_t memtable);       // its rows lie in SSTables now; the oldest one
+  void flushed(uint64_t memtable);       // The oldest memtable has been written to SSTables.
   void cleared(uint64_t next);           // there are no rows, and memtable `next` takes the next writes
-  void lookup_begun(uint64_t memtable);  // of some rows that were first written there
-  // They were `before` that memtable. Answers the change of total().
+  void lookup_begun(uint64_t memtable);  // A lookup has started for the previous versions of rows in this memtable.
+  // Corrects the count by the previous versions that a lookup found, `before`. Returns the change of total().
   RowSum looked_up(uint64_t memtable, const RowSum& before);
-  void lost();  // some lookup will not come
+  void lost();  // A lookup was abandoned, so the count is unknown until the next scan.
 
-  // A count of all rows in SSTables and sealed memtables begins, and is there. cleared() and lost() end it.
+  // These report the start and result of a scan of all SSTables and sealed memtables. cleared() and lost() cancel it.
   void count_begun() { count_ = Count{parts_.back().memtable, {}}; }
   void counted(const RowSum& rows);
   void count_failed() { count_.reset(); }
@@ -43,7 +44,7 @@ class RowCensus {
 
   RowSum total() const;
   bool known() const { return known_; }
-  // Everything is looked up that was begun.
+  // Whether all started lookups have finished.
   bool settled() const;
   // What the SSTables hold alone; nullopt: not known at the moment.
   std::optional<RowSum> tables() const;
@@ -52,20 +53,20 @@ class RowCensus {
   struct Part {
     uint64_t memtable = 0;
     RowSum sum;
-    uint32_t lookups = 0;  // under way
+    uint32_t lookups = 0;  // The number of running lookups.
   };
   struct Count {
-    uint64_t first = 0;  // memtable that it does not cover
-    RowSum since;        // change by that one and later ones
+    uint64_t first = 0;  // The first memtable that the scan does not cover.
+    RowSum since;        // The change caused by that memtable and later ones.
   };
   Part* part(uint64_t memtable);
 
   bool known_;
   RowSum tables_;
-  uint32_t table_lookups_ = 0;  // under way, of memtables that were flushed
+  uint32_t table_lookups_ = 0;  // The running lookups for memtables that are already flushed.
   std::vector<Part> parts_;     // oldest first; the last one takes writes
-  uint64_t cleared_ = 0;        // what is found out about memtables up to it changes nothing
-  uint64_t covered_ = 0;        // the same, because a count has seen their rows
+  uint64_t cleared_ = 0;        // Lookup results for memtables up to this id are ignored, because of a clear.
+  uint64_t covered_ = 0;        // Lookup results up to this id are ignored, because a scan has counted those rows.
   uint64_t lost_ = 0;           // The sums of the memtables up to this one may be wrong, each taken by itself.
   std::optional<Count> count_;
 };

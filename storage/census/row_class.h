@@ -6,19 +6,19 @@
 
 namespace cairn::storage {
 
-// Of one version of a row. A deletion is kOther.
-enum class RowTag : uint8_t { kOther, kCounted, kExpiring };  // kExpiring: counted too
+// How one version of a row affects the row count. A tombstone is kOther.
+enum class RowTag : uint8_t { kOther, kCounted, kExpiring };  // kExpiring rows are counted too.
 
 struct RowClass {
-  bool counted = false;     // says the key alone, so that it is true of a deletion as well
+  bool counted = false;     // Depends only on the key, so it is also known for a tombstone.
   uint64_t expiry_ms = 0;   // when its owner deletes the row, in ms since 1970; 0: never
-  uint64_t more_bytes = 0;  // of other rows that go with it
+  uint64_t more_bytes = 0;  // The size of other rows that are deleted along with this one.
   bool deleted = false;     // the row only says that its key is deleted, and counts like a deletion
   RowTag tag() const {
     return !counted || deleted ? RowTag::kOther : expiry_ms == 0 ? RowTag::kCounted : RowTag::kExpiring;
   }
 };
-// Runs on any thread. `value` is empty for a deletion. A deleted prefix counts if rows under it may.
+// May run on any thread. `value` is empty for a tombstone. A deleted prefix is `counted` if rows under it can be.
 using RowClassifier = RowClass (*)(std::string_view key, std::string_view value);
 // Says whether a row has a weight, which is the bytes of its key and its value. For a deleted prefix it says whether
 // rows under it may have one. Runs on any thread.
@@ -26,7 +26,7 @@ using RowFilter = bool (*)(std::string_view key);
 
 struct RowSum {
   int64_t rows = 0;
-  int64_t expiring = 0;  // of these
+  int64_t expiring = 0;  // How many of the rows have an expiry time.
   int64_t bytes = 0;     // The weight of all rows, counted or not. It is 0 unless the tablet weighs its rows.
   static RowSum of(RowTag tag) { return {tag != RowTag::kOther, tag == RowTag::kExpiring}; }
   RowSum& operator+=(const RowSum& other) {

@@ -11,14 +11,14 @@
 
 namespace cairn::storage {
 
-// Of the SSTables of one tablet.
+// The row count of one tablet's SSTables.
 struct StoredSum {
-  LogIndex flushed;  // the position that the sum belongs to
+  LogIndex flushed;  // The count is valid only if the tablet is flushed up to exactly this index.
   RowSum sum;
 };
-using StoredSums = std::map<uint64_t, StoredSum>;  // by the life of the tablet, as the manifest numbers them
+using StoredSums = std::map<uint64_t, StoredSum>;  // Keyed by the tablet's incarnation number in the manifest.
 
-inline constexpr std::string_view kRowSumsName = "ROWS";  // in the directory of the manifest
+inline constexpr std::string_view kRowSumsName = "ROWS";  // The name of the file, in the manifest's directory.
 
 std::string encode_row_sums(const StoredSums& sums);
 // Empty if the bytes are damaged or of another version: the rows are counted again then.

@@ -7,8 +7,8 @@
 
 namespace cairn::storage {
 namespace {
-constexpr Duration kRestsOfScan = 4;  // The rest is so many times as long as the scan.
-// A scan that has met a standstill of the disk or of the process must not hold up the others for much longer.
+constexpr Duration kRestsOfScan = 4;  // The pause after a scan is this many times its duration.
+// Caps the pause, so that a scan prolonged by a disk or process stall does not delay the others for long.
 constexpr Duration kScanRestMax = 60 * kSecond;
 constexpr size_t kUrgentScansMax = 2;
 }  // namespace

@@ -1,4 +1,4 @@
-// Gives the scans of all tablets of a store their turns, so that together they take a fifth of the time.
+// Schedules the background scans of a store one at a time, with pauses, so that they run at most a fifth of the time.
 #pragma once
 
 #include <cstdint>
@@ -12,23 +12,24 @@
 
 namespace cairn::storage {
 
-// Short scans go ahead of long ones. But once as many bytes were scanned as a scan has itself, no later one passes it.
+// Short scans go first. To prevent starvation, a scan is no longer overtaken once others have read as many bytes as it
+// will.
 //
-// Thread safety: the loop. Invariant: at most one scan has the turn.
+// Thread safety: event loop only. Invariant: at most one scan has the turn.
 class ScanTurns {
  public:
-  // It begins a scan, which then has the turn until end(). False: the scan is no longer needed.
+  // Starts a scan, which blocks the queue until end(). Returns false if the scan is no longer needed.
   using Begin = std::move_only_function<bool()>;
 
   ScanTurns(Executor& loop, const Clock& clock) : loop_(loop), clock_(clock) {}
 
   // `bytes` is about what the scan will read. `begin` may run inside this call.
   void ask(uint64_t bytes, Begin begin);
-  // A scan that somebody waits for needs no turn. But each scan holds buffers and memtables, so only two such run at
-  // once, each from `begin` until end_urgent().
+  // A scan that a caller waits for bypasses the queue. Scans pin buffers and memtables, so at most two urgent ones run
+  // at once. Each must call end_urgent().
   void ask_urgently(Begin begin);
   void end_urgent();
-  // Gives the turn to a scan that somebody waits for, unless another scan has it. No rest follows such a scan.
+  // Lets an urgent scan also take the place of the one queued scan, if none is running. No pause follows such a scan.
   bool take_at_once();
   void end();
 
@@ -44,7 +45,7 @@ class ScanTurns {
   Executor& loop_;
   const Clock& clock_;
   std::multimap<uint64_t, Waiting> waiting_;  // The key is `begun_bytes_` at the time of asking, plus the own bytes.
-  uint64_t begun_bytes_ = 0;                  // The sum of all queued scans that have had their turn.
+  uint64_t begun_bytes_ = 0;                  // The total size of all queued scans that have started.
   Holder holder_ = Holder::kNobody;
   Instant began_ = 0, rests_until_ = 0;
   bool is_armed_ = false;

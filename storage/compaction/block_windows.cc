@@ -1,4 +1,4 @@
-// The runs of block rows. No rule reads a table for the sake of rows that are about to die with it.
+// The compaction strategy for block rows (see row_family.h). It avoids rewriting tables that will soon expire whole.
 #include <algorithm>
 
 #include "storage/compaction/pickers.h"
@@ -27,7 +27,7 @@ class BlockWindows final : public CompactionStrategy {
   size_t tier0_runs(const LsmView& view) const override { return window_ms() != 0 ? windows_->tier0_runs(view) : 0; }
 
  private:
-  static constexpr uint64_t kSparedWindows = 2;  // a table that dies within so many is not worth writing again
+  static constexpr uint64_t kSparedWindows = 2;  // A table that expires within this many time windows is not rewritten.
 
   std::optional<CompactionPlan> rewrite_one(const LsmView& view) const {
     const std::vector<RunView> runs = runs_of(view);

@@ -1,4 +1,4 @@
-// Compaction on request: everything that is there, however the strategy stands to it.
+// Plans a full compaction, which merges all existing SSTables regardless of the tablet's strategy.
 #pragma once
 
 #include <cstdint>
@@ -11,14 +11,16 @@
 
 namespace cairn::storage {
 
-inline constexpr std::string_view kFullCompaction = "full";  // CompactionPlan::strategy
+// The value of CompactionPlan::strategy for a full compaction.
+inline constexpr std::string_view kFullCompaction = "full";
 
-// A compaction on request cuts up any table above this size, because the disk's account keeps room for its merge.
+// A full compaction splits any SSTable above this size, because the node must keep enough disk space free to rewrite
+// it.
 uint64_t uncut_table_bytes_max(const CompactionOptions& options, StrategyKind kind);
 
-// The next part of it, over whole runs whose tables were all there when it was asked for.
-// Nothing: it is done. Under time windows, and among block rows, every window is a run of its own. `asked`: ids,
-// sorted. Requires: valid options.
+// Returns the next step of a full compaction, or nullopt when it is complete. `asked` has the sorted ids of the
+// SSTables that existed at the request, and only runs made of those take part. Time windows are never merged with each
+// other. Requires: valid options.
 std::optional<CompactionPlan> pick_full(const LsmView& view, std::span<const uint64_t> asked, StrategyKind kind,
                                         const CompactionOptions& options, const TimeWindows& windows = {});
 

@@ -1,5 +1,5 @@
-// A sweep writes a table anew, in its place, without the rows that newer runs hide. It mixes no runs, so it suits every
-// strategy and both families.
+// A sweep rewrites one SSTable without the rows that newer runs have overwritten or deleted. The table stays in its
+// sorted run, so this works with every strategy and row family.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace cairn::storage {
 
-// `bytes_left`: what is expected to stay. None: the view has no such table.
+// `bytes_left` is the estimated output size. Returns nullopt if the table is not in `view`.
 std::optional<CompactionPlan> plan_sweep(const LsmView& view, uint64_t table, uint64_t bytes_left);
 
 }  // namespace cairn::storage

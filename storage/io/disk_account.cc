@@ -13,7 +13,7 @@ constexpr uint64_t kResumeShare = 50, kResumeRoomMax = uint64_t{1} << 30;
 constexpr uint64_t kFreeAfterRefusalMax = 64U << 20;
 constexpr uint64_t kProbeBeyondQuota = 64U << 20;
 constexpr uint64_t kProbedFreeMax = uint64_t{2} << 30;  // A probe allocates all free space, and the loop waits for it.
-constexpr uint64_t kReserveSteps = 8;                   // Between two powers of two.
+constexpr uint64_t kReserveSteps = 8;  // The reserve file grows in this many steps between two powers of two.
 
 int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
 uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>(bytes, 0)); }
@@ -60,7 +60,7 @@ uint64_t DiskAccount::owed() const {
   return debts.start + debts.writes + debts.deletions + debts.merge + limits_.slack;
 }
 
-// Freeing may exceed the budget, for a node whose budget was lowered could otherwise never come below it.
+// A compaction that frees space may exceed the budget. Otherwise a node whose budget was lowered could never shrink.
 bool DiskAccount::grants(uint64_t bytes, DiskUse use) const {
   const uint64_t kept = facts_.claimed + facts_.drawn + limits_.slack + facts_.debts.start;
   switch (use) {
@@ -77,7 +77,7 @@ uint64_t DiskAccount::reserve_wanted() const {
   const uint64_t ahead = std::min((debts / step + 1) * step, limits_.reserve_max);
   if (facts_.reserve >= ahead)
     return facts_.reserve > std::min(2 * ahead, limits_.reserve_max) ? ahead : facts_.reserve;
-  // What a start needs comes before the slack, and whatever the budget says.
+  // The space for a restart is reserved even if that takes the slack or exceeds the budget.
   const uint64_t for_start = std::min(facts_.debts.start, facts_.free + facts_.reserve);
   return std::clamp(std::max(or_zero(unclaimed()), for_start), facts_.reserve, ahead);
 }

@@ -1,4 +1,4 @@
-// Whoever writes a file asks for its bytes first, so that no two count on the same free space.
+// Every writer claims disk space before it writes a file, so that two writers never rely on the same free space.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@ namespace cairn::storage {
 
 enum class DiskUse : uint8_t {
   kOwed,        // A flush, a segment of the log or an edit of a manifest. It is always granted.
-  kFreeing,     // A compaction that is known to give room back. It may draw on the reserve.
+  kFreeing,     // A compaction that is known to free space. It may use the space of the reserve file.
   kCompaction,  // Any other compaction. It gets at most half of the room that is left for writes.
   kIncoming,    // Data that the node does not have yet, such as a snapshot.
 };

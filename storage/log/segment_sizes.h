@@ -8,8 +8,8 @@
 
 namespace cairn::storage {
 
-// As large as all that the log holds, so that a short log takes little of the disk and a long one has few files. Twice,
-// four times ... the smallest size, and on a small disk no more than a 64th of what is free.
+// A new segment is about as large as the whole live log, so a short log uses little disk and a long one has few files.
+// The size doubles from the smallest one, but not beyond 1/64 of the free space.
 inline uint64_t next_segment_bytes(const SharedLogOptions& options, uint64_t live_bytes, uint64_t free_bytes) {
   const uint64_t most = std::min(std::max(live_bytes, options.first_segment_bytes), options.segment_bytes);
   uint64_t bytes = std::min(options.first_segment_bytes, options.segment_bytes);

@@ -6,7 +6,8 @@
 
 namespace cairn::storage {
 
-// Block rows are written once and die by themselves, so their tables go whole. All other rows are plain.
+// Block rows, such as blocks of time series samples, are written once and then expire, so their SSTables can be dropped
+// whole. All other rows are plain.
 enum class Family : uint8_t { kPlain, kBlocks, kBoth };
 
 // A group is a set of rows with a common prefix that are read and deleted together, such as those of one collection.
@@ -14,11 +15,11 @@ enum class Family : uint8_t { kPlain, kBlocks, kBoth };
 // everything that begins with it. The filters of SSTables depend on it, so its answers must never change.
 using RowGroup = std::string_view (*)(std::string_view key);
 
-// The owner of a store gives the first two functions together. All run on any thread, and answer the same at every
-// start.
+// Set both of the first two functions or neither. All may run on any thread, and must give the same answers after a
+// restart.
 struct RowFamilies {
   bool (*is_block)(std::string_view key) = nullptr;    // null: every row is plain
-  Family (*under)(std::string_view prefix) = nullptr;  // of the keys that may begin so
+  Family (*under)(std::string_view prefix) = nullptr;  // Returns the family of the keys with this prefix.
   RowGroup group = nullptr;                            // null: no row has a group
 
   std::string_view group_of(std::string_view key) const { return group != nullptr ? group(key) : std::string_view(); }
@@ -28,7 +29,7 @@ struct RowFamilies {
   Family of_prefix(std::string_view prefix) const { return under != nullptr ? under(prefix) : Family::kPlain; }
 };
 
-// Runs of block rows have the numbers from here on, so they stand before all others.
+// Runs of block rows are numbered from here, so they sort before all plain runs in newest-first order.
 inline constexpr uint64_t kFirstBlockRun = uint64_t{1} << 52;
 constexpr bool is_block_run(uint64_t run) { return run >= kFirstBlockRun; }
 

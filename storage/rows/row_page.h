@@ -1,4 +1,4 @@
-// A stretch of rows, in key order or against it.
+// Describes one page of a forward or reverse scan.
 #pragma once
 
 #include <algorithm>
@@ -8,19 +8,19 @@
 
 namespace cairn::storage {
 
-inline constexpr uint64_t kNoBlocks = ~0ull;  // as RowPage::written_from_ms
+inline constexpr uint64_t kNoBlocks = ~0ull;  // Use this as RowPage::written_from_ms to skip all block rows.
 
-// It ends with the prefix, or with the row that reaches one of the bounds.
+// A page ends after the last row with the prefix, or with the row that reaches a limit.
 struct RowPage {
   std::string prefix;
   std::string start_after;      // empty: from the first row of the prefix
   bool start_included = false;  // a row of exactly that key belongs to the page
   bool reverse = false;         // from the last row of the prefix, or the one below start_after, downwards
   uint64_t rows_max = ~0ull;
-  uint64_t bytes_max = ~0ull;        // of keys and values as they are brought
+  uint64_t bytes_max = ~0ull;        // Limits the total size of the returned keys and values.
   uint64_t value_bytes_max = ~0ull;  // longer values are cut to it
-  // Of a row that is not wanted: a larger key to go on at, with no wanted row in between; empty: the row is wanted.
-  // Null: all are. Runs on any thread. Going backwards such rows are passed one by one.
+  // An optional filter, which may run on any thread. Returns an empty string to accept a row, or else a larger key at
+  // which the scan resumes. A reverse scan cannot jump, and skips rejected rows one by one.
   std::string (*skip)(std::string_view key) = nullptr;
   // Only rows below this key belong to the page; in reverse, only rows from it on. Empty: there is no such bound.
   std::string bound = {};
@@ -38,7 +38,7 @@ struct RowPage {
   std::string_view cut(std::string_view value) const {
     return value.substr(0, std::min<uint64_t>(value_bytes_max, value.size()));
   }
-  // Where to go on instead of taking the row.
+  // Returns the key at which to resume if the row is rejected, or an empty string.
   std::string skipped_to(std::string_view key) const { return skip == nullptr ? std::string() : skip(key); }
 };
 

@@ -6,7 +6,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint32_t kStretchMin = 16;  // keys
+constexpr uint32_t kStretchMin = 16;  // This many keys with one head get a second level of heads.
 constexpr int kStretchLevels = 3;
 }  // namespace
 
@@ -42,7 +42,7 @@ void SortedKeys::add_stretches(uint32_t first, const std::vector<uint64_t>& head
     made.shared = static_cast<uint32_t>(common_prefix(rest(made.low), rest(made.high - 1)));
     made.heads.reserve(end - at);
     for (uint32_t i = made.low; i < made.high; ++i) made.heads.push_back(key_head(rest(i).substr(made.shared)));
-    if (made.heads.front() == made.heads.back()) continue;  // They differ in how many zeros they end with.
+    if (made.heads.front() == made.heads.back()) continue;  // The keys differ only in trailing zero bytes.
     stretches_.push_back(made);
     add_stretches(made.low, made.heads, levels - 1);
   }
@@ -64,7 +64,7 @@ SortedKeys::Below SortedKeys::below(std::string_view wanted) const {
   uint32_t count = heads_below(heads_.data(), size(), head);
   if (count < size() && heads_[count] == head) count = rests_below(wanted, count);
   if (count == 0) return {};
-  // The heads tell where the keys part, unless they are equal or the lower key has ended before.
+  // The heads give the length of the common prefix, unless they are equal or the lower key is shorter than that.
   const uint64_t differing = heads_[count - 1] ^ head;
   if (differing == 0) return {count, shared + common_prefix(rest(count - 1), wanted)};
   return {count, shared + std::min(static_cast<size_t>(__builtin_clzll(differing)) / 8, rest(count - 1).size())};

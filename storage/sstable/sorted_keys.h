@@ -8,7 +8,8 @@
 
 namespace cairn::storage {
 
-// A search compares heads (key_head.h), and whole keys only where the heads are equal. Immutable; thread safe.
+// A search compares 8-byte key prefixes ("heads", see key_head.h), and whole keys only on a tie. Immutable and thread
+// safe.
 class SortedKeys {
  public:
   SortedKeys() = default;
@@ -17,19 +18,19 @@ class SortedKeys {
 
   uint32_t size() const { return static_cast<uint32_t>(ends_.size()); }
   struct Below {
-    uint32_t count = 0;  // So many keys are below the wanted one.
-    size_t matched = 0;  // The last of them shares exactly so many bytes with it.
+    uint32_t count = 0;  // The number of keys less than the search key.
+    size_t matched = 0;  // The length of the prefix that the greatest of them shares with the search key.
   };
   Below below(std::string_view wanted) const;
   std::string key(uint32_t i) const { return shared_ + std::string(rest(i)); }
   size_t memory_bytes() const;
 
  private:
-  // A stretch is many keys with one head, as a large collection has them. They have further heads, behind what they
-  // share.
+  // A long sequence of keys with the same head, such as the rows of a large collection. It gets a second level of
+  // heads, taken after the keys' common prefix.
   struct Stretch {
     uint32_t low = 0, high = 0;
-    uint32_t shared = 0;  // The bytes that their rests share.
+    uint32_t shared = 0;  // The length of that common prefix, not counting `shared_`.
     std::vector<uint64_t> heads;
   };
 
@@ -37,14 +38,14 @@ class SortedKeys {
     const size_t start = i == 0 ? 0 : ends_[i - 1];
     return {rests_.data() + start, ends_[i] - start};
   }
-  // Counts the rests below `key`, if those from `low` on have its head.
+  // Counts the key suffixes less than `key`. `low` is the first suffix with the same head as `key`.
   uint32_t rests_below(std::string_view key, uint32_t low) const;
   void add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels);
   const Stretch* stretch(uint32_t low, uint32_t high) const;  // Null: there is none.
 
-  std::vector<uint64_t> heads_;     // The heads of the rests.
-  std::vector<Stretch> stretches_;  // They are in order, each before those inside it.
-  std::vector<uint32_t> ends_;      // Where each rest ends.
+  std::vector<uint64_t> heads_;     // The head of each key's suffix after `shared_`.
+  std::vector<Stretch> stretches_;  // Sorted by position, with an enclosing stretch before the nested ones.
+  std::vector<uint32_t> ends_;      // The end offset of each key's suffix in `rests_`.
   std::string shared_, rests_;      // All keys begin with `shared_`.
 };
 

@@ -18,15 +18,15 @@ namespace cairn::storage {
 enum class JobKind : uint8_t { kFlush, kCompaction, kLongCompaction, kScan, kCopy };
 
 // A job holds buffers and files only from its first slice on. So their number is bounded by the jobs that run, however
-// many tablets there are. Jobs of one kind begin in the order of their submission. Thread safety: the loop.
+// many tablets there are. Jobs of one kind begin in the order of their submission. Thread safety: event loop only.
 // Invariant: a job counts as running from its start until the loop has heard of its end, which happens once.
 class BackgroundJobs {
  public:
   explicit BackgroundJobs(PacedJob::Environment env) : env_(std::move(env)) {}
 
-  // A flush has high priority. All other jobs have low priority, and keep the pace of compactions.
+  // A flush runs at high priority. All other jobs run at low priority, under the I/O rate limit of compactions.
   void submit(JobKind kind, PacedJob::Slice slice);
-  // While this is set, the jobs of kCopy keep no pace, those that have begun too.
+  // Exempts snapshot copies from the I/O rate limit, including those already running.
   void hurry_copies(bool hurries) { *hurries_copies_ = hurries; }
   uint64_t buffer_bytes() const;  // Estimates the memory of the jobs that run.
   CompactionBacklog& backlog() { return backlog_; }

@@ -14,13 +14,13 @@ constexpr uint64_t kSpareBytesMax = 1U << 20U;
 constexpr size_t kSpareBatchesMax = 64;
 }  // namespace
 
-// The reads of a batch keep it, and with it their buffers, whatever becomes of the store.
+// Pending reads share ownership of their batch, so their buffers stay valid even if the store is destroyed.
 struct BlockReadAhead::Batch {
   explicit Batch(std::weak_ptr<StoreImpl*> owner) : store(std::move(owner)) {}
   std::weak_ptr<StoreImpl*> store;
   BlocksAhead blocks;
   size_t reading = 0;
-  uint64_t use = 0;  // A batch is used again and again.
+  uint64_t use = 0;  // Incremented each time the batch is reused.
   Instant due = 0;
   Task done;  // Null: it has run.
 };
@@ -143,7 +143,7 @@ void BlockReadAhead::recycle(const std::shared_ptr<Batch>& batch) {
 
 bool BlockReadAhead::is_awaited(const Wait& wait) { return wait.first->use == wait.second && wait.first->done; }
 
-// One timer serves all batches. A batch whose patience is over goes on with the blocks that have come.
+// One timer serves all batches. A batch that times out continues with the blocks that have arrived.
 void BlockReadAhead::watch() {
   const auto alive = store_.alive();
   const Instant now = store_.env().clock->now();

@@ -1,4 +1,4 @@
-// Reads the blocks of rows before their readers run, so that these run only once
+// Prefetches the blocks that queued commands will read, so that the commands need not be suspended and run again
 // (docs/design/storage.md#cold-reads).
 #pragma once
 
@@ -18,18 +18,19 @@ class StoreImpl;
 class TabletStore;
 struct BlockAhead;
 
-// A caller names rows with add(), and start() waits for the blocks that they lack. These form a batch. All is a hint: a
-// row whose block is late, damaged or outdated takes the way of Tablet::fetch(), which also reports what is wrong.
+// The caller lists a batch of rows with add(), and start() waits for their uncached blocks. This is only an
+// optimization: if a block is late, corrupt or outdated, the command falls back to Tablet::fetch(), which also reports
+// errors.
 //
-// A look for the blocks of a row costs a lookup, so it has to earn its keep. Each row that needs the device allows a
-// few further looks, and a store whose rows are in memory makes none.
+// Finding a row's block costs an extra lookup. Each row that needs the disk therefore earns credit for a few more
+// lookups, and a store whose rows are all cached makes none.
 //
 // Invariant: the `done` of a batch runs once, after kPatience at the latest, unless the store ends before.
-// Thread safety: the loop.
+// Thread safety: event loop only.
 class BlockReadAhead {
  public:
   static constexpr Duration kPatience = 20 * kMillisecond;
-  static constexpr uint64_t kBytesMax = 4U << 20U;  // The blocks of all batches together have at most so many bytes.
+  static constexpr uint64_t kBytesMax = 4U << 20U;  // The blocks of all batches together have at most this many bytes.
 
   explicit BlockReadAhead(StoreImpl& store);
   BlockReadAhead(const BlockReadAhead&) = delete;
@@ -37,17 +38,19 @@ class BlockReadAhead {
   ~BlockReadAhead();
   static BlockReadAhead* of(TabletStore& store);  // Null: the store is not one that TabletStore::open() has made.
 
-  // Whether add() is worth a call. It is not while the device owes the blocks of a batch whose patience is over.
+  // Whether add() is worth calling. It is not without credit, or while reads of a timed-out batch are still pending.
   bool pays() const { return credit_ > 0 && overdue_ == 0; }
   void note_cold_row();  // A lookup has needed the device.
   void add(RangeId range, std::string_view row_key, uint64_t hash);
-  // Ends the batch. False: it lacks no block, and `done` is dropped. While `done` runs, lookups find the blocks.
+  // Closes the batch, and calls `done` when its blocks are read. They are visible to lookups only during `done`.
+  // Returns false, without calling `done`, if nothing needs to be read.
   bool start(Task done);
 
  private:
   struct Batch;
   class Finder;
-  using Wait = std::pair<std::shared_ptr<Batch>, uint64_t>;  // A batch, and the number of its use.
+  // A batch and its reuse count, which detects that it was recycled.
+  using Wait = std::pair<std::shared_ptr<Batch>, uint64_t>;
 
   static bool is_awaited(const Wait& wait);
   void was_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got);
@@ -56,7 +59,7 @@ class BlockReadAhead {
   void watch();
 
   StoreImpl& store_;
-  int credit_ = 0;  // So many looks may find nothing to read.
+  int credit_ = 0;  // How many more add() calls may find nothing to read before prefetching stops.
   std::shared_ptr<Batch> open_;
   std::vector<std::shared_ptr<Batch>> spare_;
   LazyQueue<Wait> awaited_;  // The oldest comes first.

@@ -1,4 +1,5 @@
-// The ways by which the event loop gets a block that the block cache lacks. Internal to storage/.
+// Chooses how to read a block that is not in the block cache: from the page cache, buffered or direct. Internal to
+// storage/.
 #pragma once
 
 #include <functional>
@@ -14,7 +15,7 @@
 
 namespace cairn::storage {
 
-// Thread safety: the loop.
+// Thread safety: event loop only.
 class BlockReads {
  public:
   // How the device is read for one block.
@@ -22,7 +23,7 @@ class BlockReads {
     std::shared_ptr<const File> file;  // Null: the file is closed, and only a background thread may open it.
     AsyncReader* reader = nullptr;
     size_t alignment = 1;
-    size_t begin = 0, bytes = 0;  // So many bytes are read, and the block begins so far into them.
+    size_t begin = 0, bytes = 0;  // The block's offset within the aligned read, and the length of that read.
     std::span<char> aligned_in(std::string& buffer) const;  // Returns where to read to. It enlarges the buffer.
   };
 
@@ -40,12 +41,12 @@ class BlockReads {
   CachedSource source(BlockCache& cache, TabletStoreMetrics& metrics) {
     return {cache, page_cache_, point_reader_, metrics, &policy_, fetched_, lent_ahead_};
   }
-  // Until the next call, sources also find these blocks, which may be null. Returns those of the call before.
+  // Makes `blocks`, which may be null, visible to lookups until the next call. Returns the previous value.
   const FetchedBlocks* lend(const FetchedBlocks* blocks) { return std::exchange(fetched_, blocks); }
 
   BlocksAhead* lend(BlocksAhead* blocks) { return std::exchange(lent_ahead_, blocks); }
 
-  // `probed`: a probe has already made the kernel read the block, so a direct read would be a second one.
+  // Pass `probed` if a page cache probe has already started reading the block. Direct I/O would then read it twice.
   Way way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics, bool probed = false);
   BlockReadAhead& ahead() { return ahead_; }
 

@@ -13,22 +13,23 @@ namespace cairn::storage {
 namespace {
 constexpr size_t kCensusSliceRows = 1024;
 constexpr uint64_t kCensusSliceBytes = 256u << 10;
-constexpr Duration kLookAfter = 200 * kMillisecond;  // after the first row that has to be looked up
-constexpr size_t kLookupBytesMax = 4u << 20;         // bytes that wait for one lookup
-constexpr size_t kLookupsMax = 4;                    // of one tablet: what more they cost is better spent on a scan
-constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
+constexpr Duration kLookAfter = 200 * kMillisecond;  // New keys are collected for this long before their lookup starts.
+constexpr size_t kLookupBytesMax = 4u << 20;         // Limits the key bytes that are collected for one lookup.
+constexpr size_t kLookupsMax = 4;                    // With more concurrent lookups per tablet, a full scan is cheaper.
+constexpr uint64_t kFillAheadMs = 10'000;            // The expiry index is refilled this long before it runs out.
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
-constexpr uint64_t kWeighedUnsortedMax = 40'000;     // The loop sorts so many rows of a memtable for a deleted prefix.
+// Limits the memtable rows that a prefix deletion may sort on the event loop.
+constexpr uint64_t kWeighedUnsortedMax = 40'000;
 
 }  // namespace
 
-// The rows of SSTables and sealed memtables: all of them, or those of one leg of a DuePass.
+// A background scan of the SSTables and sealed memtables, either complete or one segment of a DuePass.
 class RowScan {
  public:
   RowScan(ReadView view, RowClassifier classify, std::string first_key)
       : view_(std::move(view)), classify_(classify), first_key_(std::move(first_key)) {}
   RowSum sum;
-  size_t waiters = 0;  // that were there when it began
+  size_t waiters = 0;  // The number of count() calls that were waiting when the scan began.
   RowFilter has_weight = nullptr;
   std::optional<DuePass> pass;
   std::optional<Error> error;
@@ -53,7 +54,7 @@ class RowScan {
   }
 
  private:
-  bool take(const Row& row) {  // False: the leg has ended.
+  bool take(const Row& row) {  // Returns false if the scan should stop here.
     RowClass found;
     if (row.kind == OpKind::kPut) {
       found = classify_(row.key, row.value);
@@ -116,12 +117,12 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
   RowSum change = op.kind == OpKind::kPut ? weight_of_row(op.key, op.value.size()) : RowSum();
   if (found == MemtableAnswer::kFound) change -= weight_of_row(op.key, old.size());
   counts_.changed(change);
-  // The lookup of a counted row is asked for by wrote() or removed(), and brings its weight too.
+  // For a counted row, wrote() or removed() requests the lookup, which also finds its old size.
   if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted)
     first_written(op.key);
 }
 
-// The rows of the memtable lose their weight at once, and those below it after a lookup.
+// Subtracts the size of the deleted rows: at once for those in this memtable, and after a lookup for older ones.
 void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
   if (table.unsorted() > kWeighedUnsortedMax) {
     table.keep_order();  // The next memtable does so too.
@@ -165,7 +166,7 @@ void TabletCensus::tend() {
   if (awaits_lookup() || (!counts_.known() && !scanning_)) arm(kLookAfter);
 }
 
-// The rest of its rows is looked up below it, which is easiest to say now.
+// Start the pending lookups now, while the sealed view still contains exactly the data older than this memtable.
 void TabletCensus::sealing() { look_up(JobPriority::kLow); }
 
 void TabletCensus::cleared(uint64_t next) {
@@ -190,7 +191,7 @@ std::optional<RowSum> TabletCensus::tables() const {
 
 // ---- lookups ----
 
-// A scan finds out what they would have.
+// Drops the pending lookups and marks the count as unknown, so that a scan recomputes it.
 void TabletCensus::give_up_lookups() {
   first_ = {};
   prefixes_.clear();
@@ -236,7 +237,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   if (lookup.failed) counts_.lost();
   if (!knew_tables && counts_.tables()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
-  // The sum of a waiter lacks what this lookup should have found, so it counts anew.
+  // If this lookup failed or was ignored, the waiters' sums are wrong, and they must count again.
   const bool spoiled = lookup.failed || change != RowSum{} - lookup.before;
   std::vector<Waiter> ready;
   for (Waiter& waiter : waiters_) {
@@ -256,7 +257,7 @@ void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
     has_weight_ = reads_.store().options().has_weight;
     give_up_lookups();
   }
-  if (counts_.known()) look_up(JobPriority::kHigh);  // which may give up
+  if (counts_.known()) look_up(JobPriority::kHigh);  // This can make the count unknown.
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
     return ask_for_scan();
@@ -290,7 +291,7 @@ void TabletCensus::ask_for_scan() {
   }
 }
 
-// The end of a scan that is running answers those who wait, or asks again for them.
+// If a scan is already running, its completion answers the waiting callers or requests another scan.
 bool TabletCensus::begin_urgent_scan() {
   awaits_urgent_scan_ = false;
   if (const auto error = reads_.unfit()) end(*error);
@@ -299,7 +300,7 @@ bool TabletCensus::begin_urgent_scan() {
   return true;
 }
 
-// Whoever has asked in vain asks again, since tend() and take_due() are called again and again.
+// Declining is safe, because the timer and take_due() keep requesting a scan while one is needed.
 bool TabletCensus::take_turn() {
   awaits_turn_ = false;
   if (scanning_ || reads_.unfit() || (counts_.known() && leg_asked_ms_ == 0)) return false;
@@ -363,11 +364,12 @@ void TabletCensus::scanned(RowScan& scan) {
     scan.pass->end_leg(due_, scan.read_bytes());
     due_shares_->grew(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
-    if (pass_) counts_.count_failed();  // The leg has not seen all rows.
+    if (pass_) counts_.count_failed();  // A partial scan gives no row count.
   }
   const bool has_counted = counts_.counting();
   if (has_counted) counts_.counted(scan.sum);
-  // Writes may spoil every scan, but its sum was true when it began.
+  // Heavy writes can invalidate every scan. Its sum was correct at its start, so it still answers callers from before
+  // then.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
     if (counts_.known() || number++ >= scan.waiters) {
       count(std::move(done));
@@ -388,7 +390,7 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
     leg_asked_ms_ = std::max<uint64_t>(now_ms, 1);
     ask_for_scan();
   };
-  // Whoever only asks whether rows are due waits for them to go, so that defers no fill.
+  // With `rows_max` 0 the caller is waiting for expired rows to disappear, so the refill is not postponed.
   if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();
   if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   const size_t before = keys.size();

@@ -1,7 +1,8 @@
-// Counts the rows of one tablet, weighs them on request, and knows which expire next. Internal to storage/.
+// Tracks a tablet's row count, optionally its data size ("weight"), and the rows that expire next. Internal to
+// storage/.
 //
-// RowCensus and DueRows keep the books. This class feeds them with what is written, has rows looked up in the
-// background, and goes through all rows where the books do not begin with the first one.
+// RowCensus holds the counts, and DueRows the expiry index. This class reports writes to both, looks up in the
+// background whether written rows existed before, and scans the tablet when either is incomplete.
 #pragma once
 
 #include <memory>
@@ -26,16 +27,15 @@ class RowScan;
 class Tablet;
 class TabletReads;
 
-// Thread safety: the loop. Ownership: the tablet's; it outlives the tablet's jobs only as far as they look whether it
-// is still there.
-// Invariant: at most one scan runs, and each waiter awaits at least one lookup that is under way.
+// Invariant: at most one scan runs, and each waiter depends on at least one running lookup. The tablet owns this object
+// and uses it on the event loop. Background jobs may outlive it, so they hold weak references.
 class TabletCensus {
  public:
-  // `tables`: what the SSTables hold, nullopt if nobody knows.
+  // `tables` is the row count of the SSTables, if known.
   TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<RowSum> tables);
   ~TabletCensus();
 
-  // A write to a row that counts by its key.
+  // Records a write to a counted row.
   void wrote(const Memtable::Written& written, const RowClass& row, uint64_t time_ms) {
     counts_.wrote(written.before, row.tag());
     if (row.expiry_ms != 0) expires(written.entry->key(), row.expiry_ms, time_ms);
@@ -45,37 +45,39 @@ class TabletCensus {
     counts_.wrote(written.before, RowTag::kOther);
     if (written.first) first_written(written.entry->key());
   }
-  // A deleted prefix has taken rows that count. None of them is written again.
+  // Records that a prefix deletion removed an unknown number of counted rows, so the tablet must be counted again.
   void removed_many() {
     give_up_lookups();
     arm(0);
   }
   bool weighs() const { return has_weight_ != nullptr; }
-  // Takes the weight of an operation that `table`, the mutable memtable, is about to get. Requires: weighs().
+  // Accounts for the size change of an operation, before it is applied to the mutable memtable `table`. Requires:
+  // weighs().
   void weigh(Memtable& table, const Op& op, uint64_t hash);
   void sealing();  // the mutable memtable is about to be sealed
   void sealed(uint64_t next) { counts_.sealed(next); }
   void flushed(uint64_t memtable) { counts_.flushed(memtable); }
   void cleared(uint64_t next);
-  void end(const Error& error);  // whoever waits for a count gets the error
+  void end(const Error& error);  // Fails all pending count() calls.
 
   RowSum total() const;
   std::optional<RowSum> tables() const;
   void count(std::move_only_function<void(Result<RowSum>)> done);
   bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
-  // Rows that expire from then on are still to be taken, so no compaction may drop them: their owner would not learn
-  // of it. kForEver where nobody has called take_due() for `patience`, as on a follower.
+  // Compactions must keep rows that expire at or after the returned time, because take_due() has yet to report them.
+  // Returns kForEver if take_due() has not been called for `patience`, as on a follower.
   uint64_t awaited_from_ms(Duration patience) const;
-  // Of rows in SSTables, about as they lie there, that are deleted or overwritten: what the lookups have found.
+  // Estimates the disk space of SSTable rows that lookups have found to be deleted or overwritten.
   uint64_t hidden_bytes() const { return hidden_bytes_; }
-  void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }  // by a compaction
+  // Records that a compaction has removed obsolete rows.
+  void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }
 
  private:
-  uint64_t untaken_from_ms() const;  // also of the rows that a scan is still to find
+  uint64_t untaken_from_ms() const;  // Like DueRows::untaken_from_ms(), but allows for an unfinished scan.
   struct Waiter {
-    RowSum sum;       // as of the call, with what was found out since
-    uint64_t newest;  // lookup that concerns it
-    size_t left;      // lookups to come
+    RowSum sum;       // The count at the time of the call, corrected by each finished lookup.
+    uint64_t newest;  // The number of the last lookup that affects this count.
+    size_t left;      // How many of those lookups are still running.
     std::move_only_function<void(Result<RowSum>)> done;
   };
   void expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
@@ -85,11 +87,12 @@ class TabletCensus {
   void give_up_lookups();
   void look_up(JobPriority priority);
   void looked_up(const RowLookup& lookup);
-  void ask_for_scan();  // The scan is urgent if somebody waits for the count, and otherwise waits for its turn.
+  void ask_for_scan();  // Requests a scan. It bypasses the store's queue if a count() call waits for it.
   // These two return false if no scan is needed any more, or none is possible.
   bool take_turn();
   bool begin_urgent_scan();
-  // Only a scan that has the turn fills the index of due rows, which bounds the memory of all passes.
+  // Only the one scan that ScanTurns has scheduled (`has_turn`) refills the expiry index, which bounds the memory of
+  // refills.
   void scan(bool has_turn, bool is_urgent);
   void scanned(RowScan& scan);
   void arm(Duration delay);
@@ -99,27 +102,27 @@ class TabletCensus {
   TabletReads& reads_;
   RowCensus counts_;
   DueRows due_;
-  std::shared_ptr<DueShares> due_shares_;  // `due_` is a member of it.
-  // Keys of rows in the mutable memtable that nobody has looked up below it, each after its length. Copies: a lookup
-  // that waits for the processor must not keep a memtable alive that was flushed long ago.
+  std::shared_ptr<DueShares> due_shares_;  // The memory limit that `due_` shares with other tablets.
+  // The length-prefixed keys in the mutable memtable whose previous versions have not been looked up. They are copied,
+  // so that a delayed lookup does not keep a flushed memtable in memory.
   std::string first_;
   std::vector<UnweighedPrefix> prefixes_;  // They are looked up together with `first_`.
   size_t prefixes_bytes_ = 0;
   RowFilter has_weight_ = nullptr;  // Null: the rows are not weighed, and the bytes in `counts_` mean nothing.
-  uint64_t lookups_ = 0;            // begun so far
-  size_t under_way_ = 0;            // of them
+  uint64_t lookups_ = 0;            // The number of lookups started so far.
+  size_t under_way_ = 0;            // The number of running lookups.
   std::vector<Waiter> waiters_;
-  std::vector<std::move_only_function<void(Result<RowSum>)>> uncounted_;  // wait for the scan
+  std::vector<std::move_only_function<void(Result<RowSum>)>> uncounted_;  // The count() calls that wait for a scan.
   bool scanning_ = false;
-  std::optional<DuePass> pass_;  // It fills `due_`. This is how it stood before the leg that is running.
+  std::optional<DuePass> pass_;  // The refill of `due_` in progress, as it was before its running segment.
   bool awaits_turn_ = false, awaits_urgent_scan_ = false;
-  // A take_due() has asked for a leg of a pass, and this is the time of the last call. 0: none has.
+  // The time of the last take_due() that requested a refill segment, or 0.
   uint64_t leg_asked_ms_ = 0;
   uint64_t hidden_bytes_ = 0;
   uint64_t taken_ms_ = 0;  // time of the newest take_due()
-  Instant asked_;          // when that call came, or when this was made
+  Instant asked_;          // When take_due() was last called, or else when this object was created.
   bool armed_ = false;
-  std::shared_ptr<TabletCensus*> self_;  // jobs find nothing once it is gone
+  std::shared_ptr<TabletCensus*> self_;  // Jobs hold this weakly, to detect that the object was destroyed.
 };
 
 }  // namespace cairn::storage

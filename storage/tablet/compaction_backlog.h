@@ -9,10 +9,10 @@
 
 namespace cairn::storage {
 
-// Invariant: `counts_` has just the values of `runs_`, and none of them is 0. Thread safety: the loop.
+// Invariant: `counts_` has just the values of `runs_`, and none of them is 0. Thread safety: event loop only.
 class CompactionBacklog {
  public:
-  // The tablet has so many sorted runs that wait to be merged. With 0 it is forgotten.
+  // Records how many sorted runs of a tablet wait to be merged. 0 removes the tablet.
   void note(RangeId range, size_t runs) {
     if (const auto known = runs_.extract(range)) counts_.erase(counts_.find(known.mapped()));
     if (runs == 0) return;

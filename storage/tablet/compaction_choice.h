@@ -10,7 +10,8 @@ namespace cairn::storage {
 
 class CompactionChoice {
  public:
-  // `usual` is the strategy of that kind without windows of the tablet's own. It outlives the choice.
+  // `usual` is the store's shared strategy of this kind, used unless the tablet has its own time windows. It must
+  // outlive this object.
   CompactionChoice(StrategyKind kind, const TimeWindows& windows, const CompactionStrategy& usual,
                    const CompactionOptions& options)
       : kind_(kind),
@@ -24,13 +25,14 @@ class CompactionChoice {
   const TimeWindows& windows() const { return windows_; }
   const CompactionStrategy& strategy() const { return *strategy_; }
 
-  // The tablet's time moves from one of these to the other.
+  // Whether a time window ends between the two times, which requires a flush.
   bool ends_window(uint64_t from_ms, uint64_t to_ms) const { return crosses(flush_ms_, from_ms, to_ms); }
-  // Tables of blocks die and their windows close without a flush, so the strategy is asked from time to time.
+  // Whether it is time to ask the strategy again. Tables of block rows expire, and their windows close, even without a
+  // flush.
   bool wants_look(uint64_t from_ms, uint64_t to_ms) const { return crosses(look_ms_, from_ms, to_ms); }
 
  private:
-  static constexpr uint64_t kLooks = 8;  // in one window
+  static constexpr uint64_t kLooks = 8;  // How often the strategy is asked per time window.
   static constexpr uint64_t kLookMsMax = 60'000;
 
   static bool crosses(uint64_t step_ms, uint64_t from_ms, uint64_t to_ms) {
@@ -41,7 +43,7 @@ class CompactionChoice {
   TimeWindows windows_;
   std::unique_ptr<CompactionStrategy> own_;
   const CompactionStrategy* strategy_;
-  uint64_t flush_ms_, look_ms_;  // 0: never
+  uint64_t flush_ms_, look_ms_;  // The intervals for flushing and for asking the strategy. 0 disables either.
 };
 
 }  // namespace cairn::storage

@@ -1,4 +1,4 @@
-// What a Tablet or a TabletStore does in the functions that its release did not have.
+// Default implementations of the virtual functions that Tablet and TabletStore gained after the first release.
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 

@@ -1,4 +1,4 @@
-// Reads from disk, and what they bring.
+// The request and the result of Tablet::fetch().
 #pragma once
 
 #include <functional>
@@ -21,8 +21,9 @@ struct FetchRequest {
   std::move_only_function<bool(std::string_view key, std::string_view value)> visit;
 };
 struct FetchResult {
-  std::vector<std::optional<std::string>> rows;                            // as asked
-  std::vector<std::vector<std::pair<std::string, std::string>>> prefixes;  // as asked, in key order
+  std::vector<std::optional<std::string>> rows;  // One value for each of FetchRequest::rows.
+  // The rows for each of FetchRequest::prefixes.
+  std::vector<std::vector<std::pair<std::string, std::string>>> prefixes;
 };
 
 }  // namespace cairn::storage

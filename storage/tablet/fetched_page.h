@@ -1,4 +1,4 @@
-// A page as a background job has read it, and the memtables that the job has not seen. Internal to storage/.
+// Merges a page of rows that a background job has read with the writes that the job did not see. Internal to storage/.
 #pragma once
 
 #include <memory>
@@ -20,33 +20,36 @@ struct FetchedPage {
   explicit FetchedPage(const RowPage& page) : rows_wanted(page.rows_max), bytes_wanted(page.bytes_max) {}
 
   bool has_enough() const { return complete || disk.size() >= rows_wanted || bytes >= bytes_wanted; }
-  // Newer deletions have taken some of the rows. It asks for twice as many, so all rounds cost twice the last one.
+  // Call this when newer deletions have left the page too short. It doubles the request, which keeps the total cost
+  // linear.
   void want_more(const RowPage& page);
-  bool is_mostly_deleted() const;  // and large: it would hold much memory for nothing
-  void clear();                    // a clear has taken all rows
+  bool is_mostly_deleted() const;  // Whether the page is large and newer writes have deleted most of it.
+  void clear();                    // Call this when the tablet was cleared during the read.
 
   KeysAndValues disk;       // live rows, in the page's order
-  bool complete = false;    // up to the end of the page's keys
-  uint64_t bytes = 0;       // of `disk`
-  uint64_t bytes_left = 0;  // when newer rows were last laid over them
+  bool complete = false;    // The job has reached the end of the page's key range.
+  uint64_t bytes = 0;       // The size of the rows in `disk`.
+  uint64_t bytes_left = 0;  // The bytes that remained after the last merge with newer rows.
   uint64_t rows_wanted, bytes_wanted;
 };
 
-// For one turn of the loop.
+// The memtables that a background read has not seen. It is valid for one iteration of the event loop.
 class NewerRows {
  public:
   // `memtables`: newest first. `empty` is the tablet's. Both outlive this object.
   NewerRows(std::span<const std::shared_ptr<const Memtable>> memtables, EmptyStretches& empty, uint64_t passed_max)
       : memtables_(memtables), empty_(empty), passed_max_(passed_max) {}
 
-  // Notes what is still empty of the stretches that the job has found. It looks at `steps_max` rows at most.
+  // Records the empty key ranges that the job found, as far as newer writes have left them empty. Visits at most
+  // `steps_max` rows.
   void confirm(std::vector<Stretch> found, uint64_t steps_max);
-  // The page as it is now. None: `older` has too few rows, or this object is exhausted. `all_rows`: shows_all_rows().
+  // Merges the memtables into `older`, and returns the current page. Returns nullopt if `older` has too few rows or the
+  // limit of skipped rows is reached. `all_rows` is the result of shows_all_rows().
   std::optional<KeysAndValues> lay_over(FetchedPage& older, const RowPage& page, bool all_rows);
 
   bool exhausted() const { return passed_ >= passed_max_; }
-  uint64_t passed() const { return passed_; }  // deleted rows
-  uint64_t noted() const { return noted_; }    // of them, in stretches that the tablet knows now
+  uint64_t passed() const { return passed_; }  // Returns how many deleted rows were skipped.
+  uint64_t noted() const { return noted_; }    // Returns how many of those are now recorded in EmptyStretches.
 
  private:
   std::span<const std::shared_ptr<const Memtable>> memtables_;

@@ -9,8 +9,9 @@
 
 namespace cairn::storage {
 namespace {
-constexpr Duration kFilterLookAfter = kSecond;       // A look goes through all runs, so it serves many changes.
-constexpr uint64_t kFilterBytesPerLook = 64U << 20;  // So much is read before the next look, beside one run.
+// Choosing filters visits all runs, so changes are batched for this long.
+constexpr Duration kFilterLookAfter = kSecond;
+constexpr uint64_t kFilterBytesPerLook = 64U << 20;  // One job reads at most this many filter bytes, plus one run.
 
 std::vector<RunMemory> memory_of_runs(std::span<const std::shared_ptr<const Version>> versions) {
   std::vector<RunMemory> runs;
@@ -113,7 +114,7 @@ void FilterKeeper::read(std::vector<Read> reads) {
       });
 }
 
-// The next look asks again for a filter whose table has gone to another tablet.
+// If a table has moved to another tablet meanwhile, its filter is dropped here and requested again later.
 void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
   reading_ = false;
   std::set<RangeId> changed;
@@ -138,7 +139,8 @@ void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
   look_soon();
 }
 
-// The owner hears of one failure for each pause, and the pauses grow. Other filters are read meanwhile.
+// Retries failed filters with growing backoff, and reports one failure per pause. Other filters are still read
+// meanwhile.
 void FilterKeeper::pause_after(const std::vector<const Read*>& failed) {
   const bool is_pausing = !unread_.empty();
   for (const Read* one : failed) unread_.insert(one->table->number());

@@ -18,13 +18,13 @@ class StoreImpl;
 // Carries out choose_filters(): it drops filters, and reads them again in the background. A tablet then gets a new
 // version of the same tables, so a reader never sees a filter change, and needs no lock.
 //
-// Thread safety: the loop. Invariant: at most one job reads filters.
+// Thread safety: event loop only. Invariant: at most one job reads filters.
 class FilterKeeper {
  public:
   explicit FilterKeeper(StoreImpl& store) : store_(store) {}
 
-  // Returns the tables whose filters the start has to read. `versions` are all, and have no filters. If that would be
-  // much, the filters that may stay on disk follow in the background.
+  // Returns the tables whose filters must be loaded at startup, given the versions of all tablets. If the filters are
+  // large, the optional ones are loaded later in the background.
   std::vector<const Sstable*> choose_at_start(std::span<const std::shared_ptr<const Version>> versions);
   void tables_changed();
   // See StoreResources.

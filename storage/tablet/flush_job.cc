@@ -8,7 +8,8 @@
 
 namespace cairn::storage {
 namespace {
-// Writes may wait for a flush, so it leaves the deleted prefixes that need further blocks to the compactions.
+// Limits the blocks that a flush reads to drop needless prefix tombstones, because writes may be waiting for it.
+// Compactions drop the rest.
 constexpr uint64_t kFlushReadsMax = 256;
 
 // The rows of one family in a memtable, but for those that its deleted prefixes hide. The cursor keeps it alive.
@@ -77,7 +78,7 @@ bool FlushJob::step() {
   if (plain_->step()) return true;
   if (!plain_->error() && (passed_rows_ || (plan_.version->block_runs > 0 && !table_->prefixes().empty())))
     blocks_ = job_for(Family::kBlocks);
-  plan_.version.reset();  // its tables may go as soon as nobody else reads them
+  plan_.version.reset();  // Do not keep obsolete SSTables on disk.
   return blocks_ != nullptr;
 }
 

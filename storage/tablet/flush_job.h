@@ -27,7 +27,7 @@ class FlushJob {
   std::shared_ptr<const Memtable> table_;
   RowFamilies families_;
   uint64_t time_ms_;
-  bool passed_rows_ = false;  // of the other family
+  bool passed_rows_ = false;  // The job has skipped rows that belong to the other row family.
   std::unique_ptr<OutputJob> plain_, blocks_;
 };
 

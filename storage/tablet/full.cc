@@ -1,5 +1,5 @@
-// Compaction on request: waits for its turn behind what is under way and for the flush, then goes through the parts
-// that pick_full() names. Every part is a chain of slices like any incremental compaction.
+// Runs a requested full compaction. It waits for the flush and for any running compaction, and then executes the steps
+// of pick_full() as incremental compactions.
 #include <algorithm>
 #include <utility>
 
@@ -8,7 +8,7 @@
 
 namespace cairn::storage {
 namespace {
-// Returns their ids in order, or none if the plan has only two runs or one.
+// Returns the sorted table ids of the newer half of the plan's runs, or none if it has at most two runs.
 std::vector<uint64_t> tables_of_newer_half(const Version& version, const CompactionPlan& plan) {
   std::vector<const Run*> runs;
   for (const Run& run : version.runs) {
@@ -26,7 +26,7 @@ std::vector<uint64_t> tables_of_newer_half(const Version& version, const Compact
 
 void TabletImpl::compact(std::move_only_function<void(Result<void>)> done) {
   if (const auto error = unfit()) return answer_later(*store_.env().loop, std::move(done), *error);
-  // One that has not begun takes what has come since along.
+  // Join the last queued request if that has not started yet.
   if (full_.empty() || full_.back().ids) full_.emplace_back();
   full_.back().target = applied_.index;
   full_.back().done.push_back(std::move(done));
@@ -34,7 +34,7 @@ void TabletImpl::compact(std::move_only_function<void(Result<void>)> done) {
   maybe_compact();
 }
 
-// True: a part of it was begun.
+// Starts the next step of a requested full compaction, and returns whether there was one.
 bool TabletImpl::start_full() {
   while (!full_.empty() && flushed_.index >= full_.front().target) {
     Full& full = full_.front();
@@ -49,7 +49,8 @@ bool TabletImpl::start_full() {
                        choice_.windows());
     };
     auto plan = pick(*full.ids);
-    // A merge of few runs needs less room. It comes first, and the request then begins anew with its output.
+    // If the disk is too full, first merge fewer runs, which needs less space. The request then restarts with that
+    // output.
     while (plan && plan->kind == CompactionPlan::Kind::kMerge &&
            !chain_fits(*this, *plan, store_.env().claim, std::min(plan->output_table_bytes_max, table_bytes()))) {
       const std::vector<uint64_t> fewer = tables_of_newer_half(*version_, *plan);

@@ -29,7 +29,7 @@ void Installations::begin(std::shared_ptr<InstallJob> job, std::move_only_functi
                                   });
 }
 
-// The manifest knows whether the new tablet is the one that the range has by now.
+// The range may have been dropped or replaced since the job committed, so check the manifest first.
 Result<void> Installations::finish(InstallJob& job) {
   if (!job.result()) return job.result();
   if (!store_.shared()->manifest->has(job.life())) {

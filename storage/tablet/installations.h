@@ -16,7 +16,7 @@ class InstallJob;
 class StoreImpl;
 class TabletImpl;
 
-// Runs each InstallJob in the background, and then gives its tables to the tablet. Thread safety: the loop.
+// Runs each InstallJob in the background, and then gives its tables to the tablet. Thread safety: event loop only.
 class Installations {
  public:
   // `tablets` and `reshaping` are the store's.
@@ -33,7 +33,7 @@ class Installations {
   StoreImpl& store_;
   std::map<RangeId, std::shared_ptr<TabletImpl>>& tablets_;
   const std::set<RangeId>& reshaping_;
-  std::vector<std::shared_ptr<InstallJob>> jobs_;  // The few that are under way.
+  std::vector<std::shared_ptr<InstallJob>> jobs_;  // The running installations.
 };
 
 }  // namespace cairn::storage

@@ -17,7 +17,7 @@ class TableRewrite {
   TableRewrite(std::shared_ptr<StoreShared> shared, std::shared_ptr<const Sstable> table)
       : shared_(std::move(shared)), table_(std::move(table)) {}
 
-  // False: it has ended.
+  // Returns true while work remains.
   bool step() {
     const Result<bool> more = copy_ ? copy_on() : begin();
     if (more) return *more;
@@ -27,12 +27,13 @@ class TableRewrite {
     return false;
   }
   const Sstable& table() const { return *table_; }
-  const Result<bool>& result() const { return result_; }  // false: the file was there
+  const Result<bool>& result() const { return result_; }  // The value is false if the file was not missing after all.
 
  private:
   static constexpr uint64_t kSliceBytes = uint64_t{1} << 20;
 
-  // The table may be younger than the list that lacked it. Nobody removes its file while it has an owner.
+  // Check again, because the table may be newer than the directory listing. Cairn never deletes the file of a table in
+  // use.
   Result<bool> begin() {
     const Result<bool> there = shared_->fs->exists(table_->path());
     if (!there || *there) return false;
@@ -59,7 +60,7 @@ class TableRewrite {
   std::shared_ptr<StoreShared> shared_;
   std::shared_ptr<const Sstable> table_;
   std::shared_ptr<const File> original_;
-  std::string path_;  // of the copy
+  std::string path_;  // The temporary path of the copy.
   std::unique_ptr<File> copy_;
   uint64_t copied_ = 0;
   Result<bool> result_ = false;

@@ -17,13 +17,13 @@ namespace cairn::storage {
 class Sstable;
 class StoreImpl;
 
-// Thread safety: the loop. It lists and copies in the background.
+// Thread safety: event loop only. It lists and copies in the background.
 // Invariant: the directory is listed only while no table is being written again.
 class MissingTables {
  public:
   explicit MissingTables(StoreImpl& store) : store_(store) {}
 
-  void look();  // does nothing while the last look is under way
+  void look();  // Starts a check, unless the previous one is still running.
 
  private:
   void compare(const std::vector<std::string>& names);
@@ -31,7 +31,7 @@ class MissingTables {
   void rewritten(RangeId range, const Sstable& table, const Result<bool>& result);
 
   StoreImpl& store_;
-  size_t jobs_ = 0;  // under way
+  size_t jobs_ = 0;  // The number of running background jobs.
 };
 
 }  // namespace cairn::storage

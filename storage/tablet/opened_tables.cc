@@ -9,7 +9,7 @@
 namespace cairn::storage {
 namespace {
 
-// A damaged or missing file is the end of its tablet only. Any other error is returned.
+// A corrupt or missing file marks only its tablet as corrupt. Any other error fails the start of the store.
 Result<void> note_failure(OpenedTables& opened, Error error) {
   if (error.code != ErrorCode::kCorruption && error.code != ErrorCode::kNotFound) return error;
   opened.damage = std::move(error);

@@ -9,7 +9,7 @@
 
 namespace cairn::storage {
 namespace {
-// A pin copies so much of the mutable memtable. If it needs more, it seals the memtable.
+// pin() copies at most this much of the mutable memtable. If more is needed, it seals the memtable instead.
 constexpr uint64_t kPinnedRowsMax = 2048;
 constexpr uint64_t kPinnedBytesMax = 1u << 20;
 

@@ -12,7 +12,7 @@
 
 namespace cairn::storage {
 
-// A failed read finds nothing, and error() keeps the cause. Thread safety: one thread at a time, any.
+// A failed read finds nothing, and error() keeps the cause. Thread safety: any thread, but one at a time.
 class PinnedRows final : private BlockSource {
  public:
   PinnedRows(ReadView sealed, EmptyStretches empty, uint64_t tablet_life, std::optional<Error> error)
@@ -37,7 +37,8 @@ class PinnedRows final : private BlockSource {
   const uint64_t life_;
   std::optional<Error> error_;
   DiskSource disk_{0};
-  std::array<RecentBlock, 64> recent_;  // where searches began, the latest first; the block cache belongs to the loop
+  // A private cache of the blocks where searches began, newest first. The block cache is not thread safe.
+  std::array<RecentBlock, 64> recent_;
 };
 
 }  // namespace cairn::storage

@@ -9,9 +9,9 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kLookupSliceRows = 1024;
-// A key is looked for in every run. The next segment of the log and all compactions wait for a slice.
+// Limits the run probes per step, because compactions and log segment preallocation wait for the same thread.
 constexpr size_t kLookupSliceProbes = 4096;
-constexpr size_t kLookupBatchKeys = 32;  // A client's read may find so many reads ahead of it at the device.
+constexpr size_t kLookupBatchKeys = 32;  // Limits the disk reads that a client's read may have to queue behind.
 constexpr size_t kLastBlocksMax = 16;
 }  // namespace
 

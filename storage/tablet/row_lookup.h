@@ -1,4 +1,5 @@
-// Finds out what rows were before their first write in a memtable, for TabletCensus. Internal to storage/.
+// Looks up the previous versions of newly written rows, so that TabletCensus can correct its counts. Internal to
+// storage/.
 #pragma once
 
 #include <cstdint>
@@ -17,8 +18,8 @@ RowSum weight_of_row(std::string_view key, size_t value_bytes);
 // Returns what a row adds to the sum of its tablet. `has_weight` is null if the tablet does not weigh its rows.
 RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value);
 
-// A prefix that was deleted in the mutable memtable. The rows under it that lie below that memtable are still to be
-// weighed, except those that the memtable had hidden before.
+// A prefix deleted in the mutable memtable. The size of the older rows under it must still be subtracted, except for
+// those that this memtable had already overwritten or deleted.
 struct UnweighedPrefix {
   std::string prefix;
   std::vector<std::string> hidden_rows = {};  // Their keys are sorted.
@@ -30,13 +31,13 @@ struct UnweighedPrefix {
 class RowLookup {
  public:
   uint64_t number = 0;
-  uint64_t memtable = 0;  // The rows were written there.
+  uint64_t memtable = 0;  // The id of the memtable that the rows were written to.
   std::string keys;       // Each key comes after its length.
   std::vector<UnweighedPrefix> prefixes;
   ReadView below;
   RowClassifier classify = nullptr;
   RowFilter has_weight = nullptr;
-  bool expects_device = false;  // The blocks of each batch of keys are asked for together, before the first is read.
+  bool expects_device = false;  // If true, the blocks for each batch of keys are prefetched together.
   RowSum before;
   uint64_t hidden_bytes = 0;  // The bytes of the rows that were found in SSTables, as they were written.
   bool failed = false;
@@ -71,9 +72,9 @@ class RowLookup {
   std::vector<std::string_view> sorted_;  // These are views into `keys`.
   size_t next_ = 0;                       // The first of `sorted_` that is still to be looked up.
   LastBlocks blocks_;
-  DiskSource source_{0};  // It serves `cursor_`.
+  DiskSource source_{0};  // Reads the blocks for `cursor_`.
   RowPage page_;
-  std::unique_ptr<MergeCursor> cursor_;  // It is within the last of `prefixes`.
+  std::unique_ptr<MergeCursor> cursor_;  // Iterates over the rows under the last of `prefixes`.
 };
 
 }  // namespace cairn::storage

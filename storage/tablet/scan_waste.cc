@@ -4,12 +4,12 @@
 
 namespace cairn::storage {
 namespace {
-constexpr uint64_t kPassedLook = 1U << 14;  // rows, between two looks at whether it is enough
-constexpr uint64_t kScansPerSample = 16;    // that stand for the runs of all of them
-constexpr uint64_t kRowsPerRun = 2;         // that a search in a run takes as long as
+constexpr uint64_t kPassedLook = 1U << 14;  // A compaction is considered after this many skipped rows.
+constexpr uint64_t kScansPerSample = 16;    // One in this many scans counts the sorted runs that it searches.
+constexpr uint64_t kRowsPerRun = 2;         // Searching one run costs as much as skipping this many rows.
 }  // namespace
 
-// A sampled scan tells about its runs too.
+// A sample of the scans also charges the cost of searching several runs.
 bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t in_vain) {
   if (++scans_ % kScansPerSample == 0) {
     const auto has_key = [&](const Run& run) { return table_for(run, from).table != nullptr; };
@@ -19,7 +19,7 @@ bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t 
   return in_vain >= kPassedMin && passed(version, from, in_vain);
 }
 
-// The rows are charged to the oldest run, whose tables are the finest grid there is.
+// Charges the skipped rows to a table of the oldest run, because its tables divide the key space most finely.
 bool ScanWaste::passed(const Version& version, std::string_view from, uint64_t rows) {
   if (version.runs_of(Family::kPlain).empty()) return false;
   const auto& infos = version.runs.back().infos;

@@ -1,4 +1,4 @@
-// The rows that scans pass in vain in the SSTables of one tablet; see ReadOptions. Internal to storage/.
+// Counts the obsolete rows that scans skip in each SSTable, which can trigger a compaction. Internal to storage/.
 #pragma once
 
 #include <cstdint>
@@ -10,12 +10,12 @@
 
 namespace cairn::storage {
 
-inline constexpr uint64_t kPassedMin = 64;  // rows that a scan passed in vain: less is not worth a note
+inline constexpr uint64_t kPassedMin = 64;  // A scan that skips fewer rows is not recorded.
 
-// Thread safety: the loop.
+// Thread safety: event loop only.
 class ScanWaste {
  public:
-  // Both return true when the strategy should be asked.
+  // Both record skipped rows, and return true if it is time to consider a compaction.
   bool scanned(const Version& version, std::string_view from, uint64_t in_vain);
   bool passed(const Version& version, std::string_view from, uint64_t rows);
 
@@ -24,7 +24,7 @@ class ScanWaste {
 
  private:
   std::map<uint64_t, uint64_t> by_table_;
-  uint64_t unseen_ = 0;  // since the strategy was last asked
+  uint64_t unseen_ = 0;  // The rows skipped since a compaction was last considered.
   uint64_t scans_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// What a tablet and a store are like at the moment.
+// Statistics of tablets and stores.
 #pragma once
 
 #include <cstdint>
@@ -12,18 +12,18 @@
 
 namespace cairn::storage {
 
-// What keeping rows in sorted runs costs, since the tablet was opened.
+// The counters for write, read and space amplification, since the tablet was opened.
 struct Amplification {
   uint64_t user_bytes = 0;           // keys and values of the operations applied; replayed ones too
   uint64_t flushed_bytes = 0;        // written by flushes
-  uint64_t compacted_in_bytes = 0;   // of SSTables that compactions have used up
+  uint64_t compacted_in_bytes = 0;   // The size of the SSTables that compactions have consumed.
   uint64_t compacted_out_bytes = 0;  // written by compactions
-  uint64_t dropped_bytes = 0;        // of SSTables that went unread, because all their rows were dead
+  uint64_t dropped_bytes = 0;        // The size of the SSTables deleted unread, because all their rows had expired.
   uint64_t expired_read_bytes = 0;   // keys and values of expired rows that compactions had to read
   uint64_t reads = 0;                // lookups of one row that went beyond the memtables
-  uint64_t runs_probed = 0;          // sorted runs that these had to search; a filter that says no saves it
-  uint64_t total_bytes = 0;          // of SSTables
-  uint64_t live_bytes = 0;           // estimate of what they would take without obsolete rows
+  uint64_t runs_probed = 0;  // The sorted runs that those lookups searched, excluding those that a filter ruled out.
+  uint64_t total_bytes = 0;  // The size of all SSTables.
+  uint64_t live_bytes = 0;   // estimate of what they would take without obsolete rows
   // Bytes written per byte of the user's, sorted runs per lookup, bytes on disk per live byte; 0: nothing to go by yet.
   double write() const { return ratio(flushed_bytes + compacted_out_bytes, user_bytes); }
   double read() const { return ratio(runs_probed, reads); }
@@ -48,21 +48,22 @@ struct Amplification {
 struct TabletStats {
   AppliedPosition applied;
   AppliedPosition flushed;
-  uint64_t memtable_bytes = 0;  // mutable and sealed
+  uint64_t memtable_bytes = 0;  // Includes mutable and sealed memtables.
   uint64_t sstables = 0;
   uint64_t runs = 0;
   uint64_t sstable_bytes = 0;
   uint64_t entries_estimate = 0;  // rows in SSTables and memtables, duplicates counted
   StrategyKind strategy = kDefaultStrategy;
   Compression compression = kDefaultCompression;
-  bool compacting = false;          // a compaction is under way
-  uint64_t full_compaction_at = 0;  // log index up to which one on request takes everything; 0: none was asked for
+  bool compacting = false;  // a compaction is under way
+  // The log index up to which a requested full compaction merges, or 0 if there is none.
+  uint64_t full_compaction_at = 0;
   Amplification amplification;
   bool corrupt = false;    // checksums of its files show damage
-  std::string corruption;  // what and where
+  std::string corruption;  // Describes the corruption and its location.
   TabletHealth health;
   TimeWindows windows;
-  uint64_t deletions = 0;  // Of single rows, since the store was opened.
+  uint64_t deletions = 0;  // The number of point deletions since the store was opened.
 };
 
 // The memory and the files that a store holds at the moment.
@@ -78,16 +79,17 @@ struct StoreResources {
   uint64_t least_index_bytes = 0;  // What they take without the filters that may stay on disk.
 };
 
-// What a store is like at the moment.
+// The current values of a store's gauge metrics.
 struct StoreGauges {
-  TreeShape tree;           // of all tablets together
-  uint64_t temp_bytes = 0;  // of tables that compactions have written and not installed yet
-  // Over RecentRates::kWindow.
+  TreeShape tree;           // Summed over all tablets.
+  uint64_t temp_bytes = 0;  // The size of compaction output that is not installed yet.
+  // The next two are averaged over RecentRates::kWindow.
   double recent_write_amplification = 0;
   double compaction_bytes_per_second = 0;
-  uint64_t io_rate = 0;                                       // bytes a second that compactions may move; see IoPace
-  bool io_limited = false;                                    // at the moment: reads from the device are waited for
-  uint64_t cache_packed_bytes = 0, cache_unpacked_bytes = 0;  // of the block cache, by the form of its blocks
+  uint64_t io_rate = 0;     // bytes a second that compactions may move; see IoPace
+  bool io_limited = false;  // Compactions are being throttled, because foreground reads wait for the disk.
+  // The compressed and uncompressed bytes in the block cache.
+  uint64_t cache_packed_bytes = 0, cache_unpacked_bytes = 0;
 };
 
 }  // namespace cairn::storage

@@ -7,8 +7,9 @@
 
 namespace cairn::storage {
 namespace {
-constexpr Duration kSaveRowSumsAfter = 500 * kMillisecond;  // Several tablets are flushed in a row.
-}
+// The delay lets one write cover the flushes of several tablets.
+constexpr Duration kSaveRowSumsAfter = 500 * kMillisecond;
+}  // namespace
 
 StoreCensus::StoreCensus(StoreImpl& store)
     : store_(store),
@@ -23,7 +24,7 @@ StoreCensus* StoreCensus::of(TabletStore& store) {
 Result<StoredSums> StoreCensus::load_sums(const std::string& manifest_dir) {
   FileSystem& fs = *store_.env().fs;
   sums_path_ = join_path(manifest_dir, kRowSumsName);
-  // A new manifest counts lives from the beginning again, so the file speaks of other tablets.
+  // A recreated manifest reuses tablet incarnation numbers, so the saved counts would be applied to the wrong tablets.
   CAIRN_TRY(const bool has_sums, fs.exists(sums_path_));
   if (has_sums && store_.shared()->manifest->set_aside()) CAIRN_TRY_VOID(fs.remove(sums_path_));
   if (store_.options().classify == nullptr) return StoredSums();
@@ -51,7 +52,7 @@ bool StoreCensus::save_sums_now() {
   return !is_writing_;
 }
 
-// A failure costs the next start a count, no more: a sum that is older than its tablet fits none.
+// A failed write is harmless: the next start ignores outdated counts, and scans those tablets.
 void StoreCensus::write_sums() {
   is_stale_ = false;
   is_writing_ = true;

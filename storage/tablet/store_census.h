@@ -1,4 +1,4 @@
-// What the censuses of all tablets of a store have in common.
+// The state that all TabletCensus objects of a store share: expiry index memory, the scan queue and saved row counts.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ namespace cairn::storage {
 class StoreImpl;
 class TabletStore;
 
-// Thread safety: the loop. Ownership: the store's.
+// Thread safety: event loop only. Ownership: the store's.
 class StoreCensus {
  public:
   explicit StoreCensus(StoreImpl& store);
@@ -24,10 +24,10 @@ class StoreCensus {
   const std::shared_ptr<DueShares>& due_shares() const { return due_shares_; }
   ScanTurns& scan_turns() { return scan_turns_; }
 
-  // Returns the sums that the last life of the store has saved. Requires: the manifest is open.
+  // Returns the row counts saved before the last shutdown or crash. Requires: the manifest is open.
   Result<StoredSums> load_sums(const std::string& manifest_dir);
-  void save_sums();  // Some tablet knows another number of rows. The file is written a moment later.
-  // For an owner that stops, and calls this until it returns true: the file then fits the flushes that were begun.
+  void save_sums();  // Call this when a tablet's row count has changed. The file is written shortly afterwards.
+  // Call this at shutdown until it returns true. The saved counts then include all flushes that had started.
   bool save_sums_now();
   // The sum of a tablet's SSTables is not known while their rows are looked up.
   void lookup_begun() { ++lookups_; }

@@ -14,13 +14,16 @@ namespace cairn::storage {
 namespace {
 constexpr Duration kReclaimLookEvery = 250 * kMillisecond;
 constexpr Duration kReclaimPauseAfterFailure = 2 * kSecond;
-// A tablet is written anew for such a share of its bytes. It is the smaller, the greater the need is.
+// A tablet is rewritten only if that frees more than 1/N of its bytes. The scarcer space is, the smaller the gain may
+// be.
 constexpr uint64_t kGainShareIfLow = 8, kGainShareIfFull = 64, kGainShareIfOverdrawn = 512;
 constexpr uint64_t kManifestBytesOfTable = 256;
-constexpr size_t kRunsOfGroup = 4;  // A compaction on request merges in groups what it cannot merge at once.
+// A full compaction that lacks the space to merge all sorted runs at once merges them in groups.
+constexpr size_t kRunsOfGroup = 4;
 
-// A table stays on the disk until its last row has left it. So one of each run of a group lies beside the one that is
-// written. Windows of time are not merged with each other, so only the largest of them counts.
+// Returns the temporary disk space that a compaction of the tablet needs. An input SSTable is deleted only after its
+// last row is copied, so one table per merged run coexists with the output table. Time windows are never merged with
+// each other, so only the largest one counts.
 uint64_t bytes_to_merge(const TabletImpl& tablet, const CompactionOptions& options) {
   const StrategyKind kind = std::get<0>(tablet.profile());
   uint64_t window = 0, all = 0;
@@ -54,7 +57,7 @@ uint64_t mean_row_bytes(const Version& version) {
   return bytes / std::max<uint64_t>(rows, 1);
 }
 
-// About what a flush and a compaction of all runs would free.
+// Estimates the bytes that a flush followed by a full compaction would free.
 uint64_t reclaimable_bytes(const TabletImpl& tablet) {
   const Amplification bytes = tablet.stats().amplification;
   uint64_t gain = bytes.total_bytes - std::min(bytes.total_bytes, bytes.live_bytes);
@@ -84,7 +87,7 @@ uint64_t StoreSpace::room_bytes() const {
   return free ? *free : UINT64_MAX;
 }
 
-// A compaction on request and a sweep are known to free room, so they may draw on the reserve.
+// Full compactions and rewrites of mostly obsolete tables are known to free space, so they may use the reserve file.
 std::optional<TempBytes> StoreSpace::claim_for(const CompactionPlan& plan, uint64_t bytes) const {
   if (const ClaimDisk& claim = store_.env().claim) {
     const bool frees = plan.strategy == kFullCompaction || plan.swept_to_bytes;
@@ -93,7 +96,7 @@ std::optional<TempBytes> StoreSpace::claim_for(const CompactionPlan& plan, uint6
   return room_bytes() < bytes ? std::nullopt : std::optional(TempBytes());
 }
 
-// Any claim sets some slack free.
+// Even a claim of zero bytes shrinks the reserve file until there is space for small files.
 void StoreSpace::make_room_for_edit() const { (void)claim_owed(store_.env().claim, 0); }
 
 void StoreSpace::hurry_deletions() const { store_.shared()->deleter->hurry(); }
@@ -112,8 +115,9 @@ bool StoreSpace::follow(const News& news) {
   return reclaims_;
 }
 
-// One run of small tables owes less than many runs or a large table, and that is room too. Many runs can be merged in
-// groups, but a large table has to fit on the disk twice.
+// Returns by how much a full compaction would lower bytes_to_merge(). The node holds that space back, so lowering it
+// helps a full disk as much as deleting data. Many runs can be merged in groups, but splitting one large table is
+// possible only if it fits on the disk twice.
 uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
   if (!disk_is_full()) return 0;
   const CompactionOptions& options = store_.options().compaction;
@@ -156,14 +160,14 @@ void StoreSpace::reclaimed(RangeId range, bool succeeded) {
   reclaims_ = false;
   failed_ = succeeded ? std::nullopt : std::optional(range);
   look_at_ = store_.env().clock->now() + (succeeded ? 0 : kReclaimPauseAfterFailure);
-  // Deletions that came meanwhile explain a part of what is left.
+  // Whatever still looks reclaimable is an estimation error, except for rows deleted during the compaction.
   if (const TabletImpl* tablet = store_.find_impl(range); succeeded && tablet != nullptr) {
     const uint64_t left = reclaimable_bytes(*tablet);
     const uint64_t later = (tablet->stats().deletions - deletions_before_) * mean_row_bytes(*tablet->version());
     const uint64_t debt = avoidable_debt(*tablet);
     illusions_[range] = left - std::min(left, later) + (debt < debt_before_ ? 0 : debt);
   }
-  for (const auto& [id, other] : tablets_) other->maybe_compact();  // Their sweeps have waited.
+  for (const auto& [id, other] : tablets_) other->maybe_compact();  // Start the compactions that waited for this one.
 }
 
 Result<void> StoreSpace::give_up(RangeId range, const std::string& why) {

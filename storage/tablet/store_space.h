@@ -1,4 +1,4 @@
-// A store's part in the account of the disk (storage/io/disk_account.h): what it needs there, and how it frees room.
+// Reports how much disk space a tablet store needs (see storage/io/disk_account.h), and frees space when it runs low.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +18,17 @@ struct CompactionPlan;
 class StoreImpl;
 class TabletImpl;
 
-// Thread safety: the loop. Ownership: the store's.
-// Invariant: at most one compaction for room is under way, and reclaims() tells of it.
+// Invariant: at most one compaction to reclaim space runs at a time, and reclaims() is true while it does. The store
+// owns this object, and uses it only on the event loop.
 class StoreSpace {
  public:
   using Tablets = std::map<RangeId, std::shared_ptr<TabletImpl>>;
   struct Needs {
-    uint64_t merge_bytes = 0;     // What a compaction of the worst tablet takes beside its inputs.
-    uint64_t manifest_bytes = 0;  // About the size of a manifest that is written anew.
+    uint64_t merge_bytes = 0;     // The temporary space for compacting the tablet that needs the most.
+    uint64_t manifest_bytes = 0;  // The estimated size of a rewritten manifest.
   };
   struct News {
-    uint64_t room_bytes = 0;  // Strategies take this for the free space.
+    uint64_t room_bytes = 0;  // Compaction strategies treat this as the free disk space.
     bool full = false;
     bool overdrawn = false;  // See DiskAccount.
   };
@@ -37,21 +37,22 @@ class StoreSpace {
   StoreSpace(StoreImpl& store, const Tablets& tablets, std::function<bool(RangeId)> is_changing)
       : store_(store), tablets_(tablets), is_changing_(std::move(is_changing)) {}
 
-  // For the store's owner.
-  Needs needs() const;  // It is cheap while no SSTable comes or goes.
-  // While room is short, one tablet at a time is compacted as on request, first the one that gains most. On a full disk
-  // the strategies wait. Call it several times a second. True: such a compaction is under way.
+  // The node calls the next three functions.
+  Needs needs() const;  // The result is cached until the set of SSTables changes.
+  // Call this several times a second. While space is low, it fully compacts one tablet at a time, starting with the one
+  // that frees the most. On a full disk, regular compactions pause. Returns whether such a full compaction is running.
   bool follow(const News& news);
-  // Frees the files of a stale tablet. Like a condemned one it serves nothing until a snapshot is installed, and after
-  // a start it is empty. One durable manifest edit. kUnavailable: it is being split, merged or replaced.
+  // Deletes the files of a stale tablet, with one durable manifest edit. The tablet then serves nothing until a
+  // snapshot is installed, and is empty after a restart. Fails with kUnavailable during a split, merge or snapshot
+  // installation.
   Result<void> give_up(RangeId range, const std::string& why);
 
-  // For the store and its tablets.
+  // The store and its tablets call the remaining functions.
   bool disk_is_full() const { return news_ && news_->full; }
   bool reclaims() const { return reclaims_; }
-  uint64_t room_bytes() const;  // The room of which the owner has told last, or else the free space.
+  uint64_t room_bytes() const;  // Returns the space that the node last reported, or else the file system's free space.
   std::optional<TempBytes> claim_for(const CompactionPlan& plan, uint64_t bytes) const;
-  void make_room_for_edit() const;  // Of the manifest.
+  void make_room_for_edit() const;  // Frees enough disk space for a manifest edit.
   void hurry_deletions() const;
   void tables_changed() { needs_.reset(); }
 
@@ -66,10 +67,11 @@ class StoreSpace {
   mutable std::optional<Needs> needs_;
   std::optional<News> news_;
   bool reclaims_ = false;
-  // The deletions and the avoidable debt that the tablet had when its compaction began.
+  // The tablet's deletion count and avoidable_merge_bytes() when its compaction began.
   uint64_t deletions_before_ = 0, debt_before_ = 0;
   Instant look_at_ = 0;
-  // The gain that a tablet still seemed to offer after its compaction. Estimates err, and must not keep the disk busy.
+  // The bytes that each tablet still appeared able to free right after its compaction. They are subtracted from later
+  // estimates, because a wrong estimate would otherwise compact the same tablet forever.
   std::map<RangeId, uint64_t> illusions_;
   std::optional<RangeId> failed_;  // The last compaction of this tablet has failed, so any other one comes first.
 };

@@ -12,13 +12,14 @@
 namespace cairn::storage {
 namespace {
 constexpr Duration kSweepLookEvery = 5 * kSecond;
-constexpr uint64_t kGainsPerMemtable = 64;  // Less is not worth a sweep, and a tablet that gets less is quiet.
-constexpr uint64_t kDoubtedShare = 16;      // of the tables' bytes, from which on samples are drawn
+// A sweep must free 1/N of a memtable's size. A tablet that receives fewer bytes per period counts as idle.
+constexpr uint64_t kGainsPerMemtable = 64;
+constexpr uint64_t kDoubtedShare = 16;  // Sampling starts when 1/N of the SSTable bytes may be obsolete.
 constexpr size_t kNotedPrefixBytes = 16U << 10;
 constexpr uint32_t kSweepRounds = 3;
 constexpr uint64_t kAllDoubted = uint64_t{1} << 56;
 
-// The indexes tell it, within a block for each table.
+// Estimates the bytes under a prefix from the table indexes, accurate to one block per table.
 uint64_t bytes_under(const Version& version, const std::string& prefix) {
   const std::string behind = behind_prefix(prefix);
   uint64_t bytes = 0;
@@ -64,7 +65,8 @@ void Sweeper::arm() {
   });
 }
 
-// A write is taken to hide as much as it brings and a usual row, and a deletion a block besides.
+// Estimates the bytes that recent activity has made obsolete. A write counts as its own size plus an average row, and a
+// deletion as one more block.
 void Sweeper::add_doubts(const Recent& recent) {
   const Version& version = *tablet_.version();
   uint64_t row_bytes = 0;
@@ -74,7 +76,7 @@ void Sweeper::add_doubts(const Recent& recent) {
   const uint64_t memtable_bytes = tablet_.store().options().memtable_bytes;
   uint64_t under = recent.prefix_bytes > kNotedPrefixBytes ? memtable_bytes : 0;
   for (const std::string& prefix : recent.prefixes) under += bytes_under(version, prefix);
-  // Rows under a prefix may also be on their way into a table.
+  // Rows under a deleted prefix may also be in a memtable that is being flushed.
   if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) doubted_ += memtable_bytes;
   doubted_by_prefixes_ += under;
   doubted_ += under + recent.bytes + recent.rows * row_bytes + recent.deletions * tablet_.store().options().block_bytes;
@@ -87,11 +89,12 @@ void Sweeper::look() {
   const Recent recent = std::exchange(recent_, {});
   if (tablet_.unfit()) return;
   add_doubts(recent);
-  if (sampling_ || !chosen_.empty()) return;  // their end arms the timer
+  if (sampling_ || !chosen_.empty()) return;  // The timer restarts when the sampling or the sweeps end.
   const TabletStoreOptions& options = tablet_.store().options();
   const ReadView view = tablet_.view();
   const bool busy = recent.bytes > least_gain();
-  // Reads have paid for a flush when they have passed some of its rows, or under writes several times all of them.
+  // A flush is worthwhile once reads have skipped enough deleted rows: a fraction of the memtable's rows if the tablet
+  // is idle, or a multiple under writes.
   const double price = busy ? options.compaction.reads.price : 1 / options.compaction.reads.price;
   const uint64_t passed = busy ? recent.passed : passed_;
   const bool for_reads = passed >= options.compaction.reads.rows_min &&
@@ -106,7 +109,7 @@ void Sweeper::look() {
     passed_ = doubted_ = doubted_by_prefixes_ = 0;
   }
   if (rounds_left_ > 0 && (!busy || for_reads)) {
-    if (flushing && !busy) return;  // its end arms the timer
+    if (flushing && !busy) return;  // The timer restarts when the flush ends.
     --rounds_left_;
     return sample(false, gain_min_);
   }
@@ -138,7 +141,7 @@ void Sweeper::sample(bool busy, uint64_t gain_min) {
   store.jobs().submit(JobKind::kScan, std::move(step));
 }
 
-// True: they hide some row that no table hides.
+// Applies the memtables to the sample. Returns true if they make a row obsolete that no SSTable does.
 bool Sweeper::judge_by_memtables(TableSample& sample) const {
   const ReadView view = tablet_.view();
   bool hides = false;
@@ -181,8 +184,8 @@ void Sweeper::sampled(SampleJob& job, bool busy, uint64_t gain_min) {
   tablet_.maybe_compact();
 }
 
-// The oldest table comes first, so that tombstones above it have nothing left to hide. A table stays chosen until it is
-// gone, for its sweep may fail.
+// Sweeps the oldest table first, so that tombstones in newer ones can then be dropped. A table stays queued until it is
+// gone, because its sweep may fail.
 std::optional<CompactionPlan> Sweeper::pick(const LsmView& view) {
   if (chosen_.empty() || tablet_.flushed().index < flush_awaited_) return std::nullopt;
   for (; !chosen_.empty(); chosen_.pop_back()) {

@@ -1,5 +1,6 @@
-// Decides when the tables of one tablet are sampled and swept (storage/compaction/sweep.h). Strategies act when more is
-// written; the sweeper gives space back where that does not come. Internal to storage/.
+// Samples a tablet's SSTables to find and rewrite those with many obsolete rows (storage/compaction/sweep.h).
+// Compaction strategies react only to new data, so without this, deleted rows could occupy the disk forever. Internal
+// to storage/.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +18,7 @@ class SampleJob;
 class TabletImpl;
 struct TableSample;
 
-// It stores nothing: after a start it samples once. Thread safety: the loop. Ownership: the tablet's.
+// It stores nothing: after a start it samples once. Thread safety: event loop only. Ownership: the tablet's.
 // Invariant: at most one timer and one job of samples are under way, and no table is chosen while that job runs.
 class Sweeper {
  public:
@@ -26,7 +27,7 @@ class Sweeper {
   Sweeper& operator=(const Sweeper&) = delete;
   ~Sweeper() = default;
 
-  void begin();  // with tables that it knows nothing of
+  void begin();  // Call this when the tablet is opened or replaced, so that its SSTables get sampled.
   void wrote(uint64_t rows, uint64_t bytes) {
     recent_.rows += rows;
     recent_.bytes += bytes;
@@ -36,19 +37,20 @@ class Sweeper {
     ++recent_.deletions;
     ++deletions_;
   }
-  uint64_t deletions() const { return deletions_; }  // Of single rows, since the start.
+  // Returns the number of point deletions since the tablet was opened.
+  uint64_t deletions() const { return deletions_; }
   void removed_prefix(std::string_view prefix);
   void flushed() { arm(); }
-  void passed(uint64_t deleted_rows);  // by a read
+  void passed(uint64_t deleted_rows);  // Records that a read had to skip deleted rows.
 
   std::optional<CompactionPlan> pick(const LsmView& view);
-  uint64_t obsolete_bytes() const;  // that the next sweeps will free
+  uint64_t obsolete_bytes() const;  // Estimates the bytes that the planned sweeps will free.
 
  private:
   struct Recent {
     uint64_t rows = 0, bytes = 0, deletions = 0, passed = 0;
     std::vector<std::string> prefixes;
-    size_t prefix_bytes = 0;  // of those too that found no room
+    size_t prefix_bytes = 0;  // The size of all deleted prefixes, including those that did not fit in `prefixes`.
   };
   struct Chosen {
     uint64_t table = 0, bytes_left = 0, bytes_gone = 0;
@@ -63,17 +65,18 @@ class Sweeper {
   uint64_t least_gain() const;
 
   TabletImpl& tablet_;
-  Recent recent_;  // since the last look
-  // So many bytes of tables may have become obsolete since the last samples; of them by deleted prefixes.
+  Recent recent_;  // The activity since the timer last fired.
+  // The SSTable bytes that may have become obsolete since the last sampling, and the part caused by prefix deletions.
   uint64_t doubted_ = 0, doubted_by_prefixes_ = 0;
   uint64_t deletions_ = 0;
-  uint64_t passed_ = 0;          // since the last samples
-  uint64_t gain_min_ = 0;        // of the rounds that are left
-  uint32_t rounds_left_ = 0;     // of samples without a new reason: a sweep leaves tombstones that hide nothing
-  std::vector<Chosen> chosen_;   // the last one comes first
-  LogIndex flush_awaited_ = {};  // The sweeps begin when the deletions up to it lie in tables.
+  uint64_t passed_ = 0;       // The deleted rows that reads have skipped since the last sampling.
+  uint64_t gain_min_ = 0;     // The bytes that a remaining sampling round must be able to free.
+  uint32_t rounds_left_ = 0;  // How many follow-up samplings remain. A sweep makes tombstones in other tables obsolete.
+  std::vector<Chosen> chosen_;   // The tables to sweep, taken from the back.
+  LogIndex flush_awaited_ = {};  // Sweeps wait until the tablet is flushed up to this index.
   bool armed_ = false, sampling_ = false;
-  std::shared_ptr<Sweeper*> self_ = std::make_shared<Sweeper*>(this);  // timers and jobs find nothing once it is gone
+  // Timers and jobs hold this weakly, to detect that the object was destroyed.
+  std::shared_ptr<Sweeper*> self_ = std::make_shared<Sweeper*>(this);
 };
 
 }  // namespace cairn::storage

@@ -29,7 +29,7 @@ uint64_t TableSample::bytes_from(RowFate least) const {
 
 PacedSlice SampleJob::step() {
   if (run_ == version_->runs.size()) {
-    version_.reset();  // its tables may go as soon as nobody else reads them
+    version_.reset();  // Do not keep obsolete SSTables on disk.
     return {};
   }
   const Run& run = version_->runs[run_];

@@ -22,14 +22,14 @@ struct TableSample {
   uint64_t bytes = 0;
   std::vector<Drawn> rows;
 
-  uint64_t bytes_from(RowFate least) const;  // of the rows with this fate or a later one
+  uint64_t bytes_from(RowFate least) const;  // Estimates the bytes of the rows whose RowFate is at least `least`.
 };
 
-// Draws rows from every table of a version. Thread safety: one thread at a time, any.
+// Draws rows from every table of a version. Thread safety: any thread, but one at a time.
 class SampleJob {
  public:
   explicit SampleJob(std::shared_ptr<const Version> version) : version_(std::move(version)) {}
-  PacedSlice step();  // one table
+  PacedSlice step();  // Samples one table.
 
   std::vector<TableSample> samples;
   std::optional<Error> error;
@@ -41,7 +41,8 @@ class SampleJob {
   size_t run_ = 0, table_ = 0;
 };
 
-// A tablet that is being written to has compactions of its own, so only deleted prefixes count there.
+// Whether enough of the table is obsolete to rewrite it. For a `busy` tablet only prefix deletions count, because
+// regular compactions will remove the rest.
 bool is_worth_a_sweep(const TableSample& sample, bool busy, const SpaceOptions& options);
 
 }  // namespace cairn::storage

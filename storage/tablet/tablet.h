@@ -37,13 +37,14 @@ class Tablet {
   // below the flushed index is ignored (replay). The operations' bytes are copied. Malformed bytes:
   // kCorruption, nothing applied.
   virtual Result<void> apply(const AppliedPosition& position, std::string_view operations) = 0;
-  // The same in parts, in their order. `first`: how many operations of the entry came before. applied() moves with the
-  // last part; until then some rows are new and others old. A kClear must be in the last part.
+  // Applies a large entry in consecutive parts. `first` is the number of operations in earlier parts. applied()
+  // advances with the last part, and until then reads see a partly applied entry. A kClear must be in the last part.
   virtual Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
                                   bool last);
-  // Applies an entry that changes no row, but the state. `state` is not empty.
+  // Applies an entry that changes only state(). `state` must not be empty.
   virtual Result<void> apply_state(const AppliedPosition& position, std::string state);
-  // What the owner keeps beside the rows, as of applied(). Flushes store it, and checkpoints carry it. Empty: nothing.
+  // Returns the caller's opaque metadata as of applied(), or an empty string. Flushes persist it, and checkpoints
+  // include it.
   virtual const std::string& state() const;
   virtual const AppliedPosition& applied() const = 0;
   virtual const AppliedPosition& flushed() const = 0;
@@ -53,20 +54,20 @@ class Tablet {
   virtual Lookup get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
   // The same for a caller that has hash64() of the key. Each default calls the other, so a class overrides one or both.
   virtual Lookup get_hashed(std::string_view row_key, uint64_t /*hash*/) { return get(row_key); }
-  // Hints that get() will be called soon for a row with this hash64(): first for the place where it is looked up, some
-  // rows later, when that has come, for the row.
+  // CPU prefetch hints for an upcoming get() of the row with this hash64(). Use kPlace first, for the hash table slot,
+  // and kRow a little later, for the row itself.
   enum class Hint : uint8_t { kPlace, kRow };
   virtual void expect(uint64_t /*hash*/, Hint /*hint*/) const {}
   virtual void expect_place(uint64_t hash) const { expect(hash, Hint::kPlace); }
   virtual void expect_row(uint64_t hash) const { expect(hash, Hint::kRow); }
-  // The same for up to 16 rows at once, also for those in cached blocks.
+  // Prefetches up to 16 rows into the CPU cache, including rows in cached blocks.
   virtual void expect_rows(std::span<const std::string> row_keys) const;
   // Visits the rows with this prefix in key order from memory only. False if some block would have to come
   // from disk (nothing useful was visited then). `visit` returns false to stop early.
   virtual bool scan(std::string_view prefix, std::string_view start_after,
                     const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
-  // Visits the rows of a page, from memory only. False if some block would have to come from disk, or if the way there
-  // is longer than a loop should go (rows that were deleted count); what was visited then may be any part of the page.
+  // Visits the rows of a page without disk I/O. Returns false if a block is not cached, or if the scan would block the
+  // event loop too long (tombstones count). The rows visited so far must then be discarded.
   virtual bool scan(const RowPage& page,
                     const std::function<bool(std::string_view key, std::string_view value)>& visit) = 0;
   // Reads from disk in the background; `done` runs on the loop. kCorruption if the replica's files are
@@ -81,17 +82,16 @@ class Tablet {
   // Seals the memtable and writes it out in the background. Harmless when there is nothing to flush or one is
   // under way.
   virtual void flush() = 0;
-  // Flushes, then merges everything that was there at the call, however the strategy stands to it: into one sorted run,
-  // under time windows into one for each of them. It takes the place of the strategy's compactions meanwhile. What is
-  // asked for while one is under way begins after it. `done` on the loop.
+  // Flushes, and then merges all existing data into one sorted run, or one per time window. Regular compactions pause
+  // meanwhile, and further requests are queued. `done` runs on the event loop.
   virtual void compact(std::move_only_function<void(Result<void>)> done) = 0;
-  // Flushes, and keeps exactly what is applied now. `done` runs on the loop, maybe inside this call, and must not
-  // change the tablet.
+  // Flushes, and returns a snapshot of exactly the entries applied so far. `done` runs on the event loop, possibly
+  // inside this call, and must not change the tablet.
   virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done);
   // Hard-links every file of an image into a fresh directory below snap/. The caller removes the directory.
   virtual void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) = 0;
-  // A file of a checkpoint (SnapshotFile::name) is not what it was when that was made. Reads it in the background as a
-  // scrub does, if the tablet still has it; damage is reported likewise.
+  // Call this when a checkpoint file (SnapshotFile::name) no longer matches its hash. If the tablet still uses the
+  // file, it verifies it in the background and reports any corruption.
   virtual void examine(const std::string& file) = 0;
 
   // Takes in files that IngestFile (storage/sstable/ingest_file.h) has built, as one entry of the log at `position`:
@@ -106,14 +106,14 @@ class Tablet {
   // How many rows TabletStoreOptions::classify counts. An estimate while rows are written for which it is not known yet
   // whether they were there before; exact some moments later.
   virtual RowSum row_sum() const { return {}; }
-  // The exact number as of the call; `done` on the loop, after the call. Reads only what was not looked up yet, but for
-  // a tablet whose rows were never counted, which it goes through.
+  // Passes the exact row count as of this call to `done`, later on the event loop. It normally waits only for pending
+  // lookups, but scans a tablet that was never counted.
   virtual void count(std::move_only_function<void(Result<RowSum>)> done);
-  // Brings the keys of at most `rows_max` rows that have expired by `now_ms`, each once; true: there may be more (with
-  // 0 also those that a scan has yet to find). Whoever leads deletes them if they still have expired. Call it often.
+  // Appends the keys of at most `rows_max` rows that expired by `now_ms`, each only once. Returns true if there may be
+  // more; with `rows_max` 0 that includes rows that a scan has yet to find. The leader calls this often, and deletes
+  // the rows that are still expired.
   virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
-  // Some row that has expired by `now_ms` is still to be taken, or a scan has yet to find out. It takes none, but
-  // counts as a call of take_due().
+  // Whether take_due() may have rows that expired by `now_ms`. It consumes none, but counts as a call of take_due().
   bool has_due(uint64_t now_ms) {
     std::vector<std::string> none;
     return take_due(now_ms, 0, none);
@@ -123,17 +123,17 @@ class Tablet {
   virtual std::string middle_key() const { return {}; }
 
   virtual TabletStats stats() const = 0;
-  virtual TreeShape shape() = 0;  // for a look now and then
+  virtual TreeShape shape() = 0;  // Describes the sorted runs, for monitoring. It is too slow for frequent calls.
   // False while its memtables cannot be written out, for whatever reason; the owner takes no new writes then. What is
   // committed already may be applied.
   virtual bool writable() const = 0;
-  // From the next compaction on; what the strategy before has left is taken up as it is. See
-  // TabletStore::set_strategy().
+  // Takes effect with the next compaction, which starts from the existing SSTables. See TabletStore::set_strategy().
   virtual void set_strategy(StrategyKind kind) = 0;
-  // Likewise, but it begins no compaction, so it comes before set_strategy(). Children of a split or merge inherit it.
+  // Sets the time windows for compaction. It starts no compaction, so call it before set_strategy(). Splits and merges
+  // inherit it.
   virtual void set_windows(const TimeWindows& /*windows*/) {}
-  // From the next flush or compaction on. With kZstd only what a compaction writes as the oldest run is compressed so;
-  // flushes, and what will soon be merged again, are with kLz4.
+  // Applies to future flushes and compactions. kZstd is used only for the oldest run; newer runs use kLz4, because they
+  // will soon be rewritten.
   virtual void set_compression(Compression compression) = 0;
   // What strategies see: the runs of block rows, then the plain ones, each newest first. For the admin API and tests.
   virtual std::vector<SstableInfo> tables() const = 0;
@@ -142,11 +142,11 @@ class Tablet {
   // Chooses whether RowSum::bytes is kept. Weighing begins with the next count(), which goes through all rows, and
   // then costs a lookup in the background for each row that is written.
   void weigh(bool weighs) { weighs_ = weighs; }
-  // None: nobody has chosen, and the tablet weighs its rows if it did so before it was opened.
+  // Returns nullopt if weigh() was never called. The tablet then keeps the choice from before the restart.
   std::optional<bool> weighs() const { return weighs_; }
 
  protected:
-  std::optional<bool> keeps_expired_;  // none: as the options of the store say
+  std::optional<bool> keeps_expired_;  // If unset, TabletStoreOptions::keeps_expired applies.
   std::optional<bool> weighs_ = std::nullopt;
 };
 

@@ -15,8 +15,7 @@ class FileSystem;
 class PinnedRows;
 struct Version;
 
-// Its files stay for as long as it lives, whatever becomes of the tablet. Making one reads nothing. Thread safety:
-// immutable.
+// An immutable snapshot, created without I/O. It keeps its files on disk even if the tablet is compacted or dropped.
 class TabletImage {
  public:
   TabletImage(FileSystem& fs, std::shared_ptr<const Version> version, const AppliedPosition& position,
@@ -29,12 +28,12 @@ class TabletImage {
   std::unique_ptr<PinnedRows> rows() const;
 
   struct File {
-    std::string path;  // In one life of the process, a path always has the same bytes.
-    std::string name;  // in the directory of a snapshot
+    std::string path;  // A path is never reused for other content while the process runs.
+    std::string name;  // The file's name in a snapshot directory.
     uint64_t bytes = 0;
   };
   std::vector<File> files() const;
-  Result<void> check(size_t file) const;  // reads all its blocks from the device
+  Result<void> check(size_t file) const;  // Reads a file from disk and verifies all its blocks.
   // As Checkpoint::manifest. `hashes`: the FileHash of each file.
   std::string manifest(std::span<const uint64_t> hashes) const;
 

@@ -13,22 +13,23 @@ namespace cairn::storage {
 
 class StoreImpl;
 
-// Thread safety: the loop.
+// Thread safety: event loop only.
 class TabletReads {
  public:
   virtual StoreImpl& store() = 0;
   virtual uint64_t life() const = 0;
   virtual const std::shared_ptr<const Version>& version() const = 0;
-  virtual std::optional<Error> unfit() const = 0;  // why it cannot be read; nullopt: it can
+  virtual std::optional<Error> unfit() const = 0;  // Returns why the tablet cannot be read, or nullopt if it can.
   virtual void report_corruption(const Error& error) = 0;
 
   virtual const Memtable& mutable_table() const = 0;
-  virtual ReadView sealed_view() const = 0;  // without the mutable memtable: for any thread
+  virtual ReadView sealed_view() const = 0;  // Excludes the mutable memtable, so any thread may read the view.
   virtual bool nothing_below() const = 0;    // no row can lie below the mutable memtable
-  virtual uint64_t table_bytes() const = 0;  // of SSTables
-  virtual double stored_share() const = 0;   // of their bytes in those that were written to them
+  virtual uint64_t table_bytes() const = 0;  // Returns the size of the SSTables.
+  virtual double stored_share() const = 0;   // Returns the SSTables' size on disk divided by their uncompressed size.
 
-  // Tablet::get() with blocks from `source`. Counts in `probed`, and in `reads` if it came to the runs.
+  // Like Tablet::get(), with blocks from `source`. Updates `probed`, and increments `reads` if the lookup reached the
+  // SSTables.
   virtual Lookup look_up(std::string_view row_key, uint64_t hash, BlockSource& source, RunsProbed& probed,
                          uint64_t& reads) = 0;
   // Tablet::scan() with blocks from `source`. It gives up after `steps_max` rows, deleted ones included.

@@ -41,10 +41,11 @@ struct Reshape {
     std::string state;  // see Tablet::state()
   };
   std::vector<RangeId> parents;  // one or two, the left one first
-  std::string key;               // between two parents or two children
-  std::vector<Child> children;   // likewise. One child of one parent gets the rows below the key, and the others go
-  // Where the children stand, above every row of the parents; time and counter are raised to the parents'. The caller
-  // has made the log durable up to there. With it, a merge drops what the left parent has from the key on.
+  std::string key;               // The boundary between the two parents or the two children.
+  // One or two, the left one first. With one parent and one child, rows from `key` on are dropped.
+  std::vector<Child> children;
+  // The children's applied position, which must be above every row of the parents and durable in the log. Its time and
+  // counter are raised to the parents'. If set, a merge drops the left parent's rows from `key` on.
   std::optional<AppliedPosition> at;
 };
 
@@ -60,8 +61,10 @@ class TabletStore {
     BackgroundExecutor* background;
     Executor* loop;
     const Clock* clock;
-    AsyncReader* reader = nullptr;  // of rows that are not in memory; null: background threads read them. Outlives it
-    CachedReader* cached_reader = nullptr;  // of blocks that the kernel has in memory; null: a plain one. Outlives it
+    // Reads blocks from disk, and must outlive the store. If null, background threads read them.
+    AsyncReader* reader = nullptr;
+    // Reads blocks from the page cache, and must outlive the store. If null, plain system calls are used.
+    CachedReader* cached_reader = nullptr;
     // Called when a flush is ready to enter the manifest: an SSTable never holds an index that the local log
     // has not made durable. Must call back (now or later) once the log of `range` is durable up to `index`.
     std::function<void(RangeId range, LogIndex index, Task when_durable)> wait_log_durable;
@@ -74,7 +77,7 @@ class TabletStore {
     std::function<void(RangeId range, const std::string& path, const Result<void>& rewritten)> on_missing = nullptr;
     // Reads files that bypass the page cache, while that mostly misses. Null: it is never bypassed. Outlives the store.
     AsyncReader* direct_reader = nullptr;
-    // It is asked before files are written. Empty: each compaction looks at the free space by itself.
+    // Claims disk space before a file is written. If empty, each compaction checks the free space itself.
     ClaimDisk claim = {};
     // The filter of an SSTable could not be read. The store serves without it, and tries again. May be empty.
     std::function<void(RangeId range, const Error& error)> on_unread_filter = nullptr;
@@ -116,15 +119,14 @@ class TabletStore {
   // Like install(), while the node starts, before any loop runs.
   virtual Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                                    const AppliedPosition& position) = 0;
-  // While the node starts: what `range` (created if needed) held up to `position` cannot be had; `damage` says why.
-  // Like a tablet with damaged SSTables it serves and writes nothing until a snapshot is installed. Not stored: the
-  // next start finds out again.
+  // Marks `range` (created if needed) as corrupt during startup, because its data up to `position` is lost. It serves
+  // nothing until a snapshot is installed. The mark is not persisted.
   virtual Result<void> condemn(RangeId range, const AppliedPosition& position, const Error& damage) = 0;
 
   // The paths of the SSTables that open() found and the manifest did not name. No file that the store makes is among
   // them, for it gives each a higher number.
   virtual const std::vector<std::string>& leftovers() const;
-  // Has the leftovers unlinked, as remove_snapshot() does, and begins the compactions that are due. At any time.
+  // Deletes the leftovers() in the background, and starts any needed compactions. It may be called at any time.
   virtual Result<void> collect_garbage() = 0;
   // Looks in the background whether every SSTable still has its file, and writes a missing one again; see on_missing.
   virtual void look_for_missing_tables() {}
@@ -141,41 +143,42 @@ class TabletStore {
   // as it was: kNotFound, kAlreadyExists, kInvalidArgument, kNoSpace, kCorruption (reported like any other).
   virtual void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
                      std::move_only_function<void(Result<void>)> done) = 0;
-  // The other way round: `left` holds only rows below `key`, `right` only others. The log of `merged` must begin above
-  // the applied index of both. kUnavailable: a deleted prefix of one reaches over to the other's keys;
-  // Tablet::compact() takes it away where nothing keeps it.
+  // The reverse of split(). `left` must hold only rows below `key`, and `right` only the others. The log of `merged`
+  // must begin above the applied index of both. Fails with kUnavailable if a prefix tombstone of one covers keys of the
+  // other; Tablet::compact() usually removes it.
   virtual void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
                      std::move_only_function<void(Result<void>)> done) = 0;
-  // Both of them, by one edit that also stores the position and the states. A child with the id of a parent keeps
-  // its Tablet. That of another parent lives until `done` returns.
+  // Splits or merges, with one manifest edit that also stores the position and the states. A child with a parent's id
+  // keeps that Tablet object. Any other parent's object stays valid until `done` returns.
   virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done);
 
-  // Unlinks a directory below snap/ in the background, at the rate of SSTables: its links may be the last.
+  // Deletes a directory below snap/ in the background. It is rate limited, because it may hold the last links to large
+  // files.
   virtual void remove_snapshot(const std::string& dir) = 0;
 
   // False while a flush could not get space: new writes are refused with MISCONF until true again.
   virtual bool has_room() const = 0;
   virtual StoreSpace* space() { return nullptr; }  // Null: the store takes no part in an account of the disk.
-  // The owner's own background work on the device goes there, and then yields to reads. Null: the store paces nothing.
+  // Lets the caller run its own disk work under the store's I/O rate limit. Returns null if the store has none.
   virtual BackgroundJobs* background_jobs() { return nullptr; }
   // False while flushes lag: the memtables take kMemtableLimit times memtable_budget_bytes, and some of them wait to be
   // written. New writes wait until on_flushed finds it true again.
   virtual bool has_memory() const = 0;
   virtual uint64_t memtable_bytes() const = 0;
-  // What to pace writes by, so that has_memory() stays true.
+  // Returns the figures by which the caller throttles writes, so that has_memory() stays true.
   virtual WritePressure write_pressure() const = 0;
   // For every tablet, present and future, from its next compaction on. Not stored: the owner says it again after
   // opening.
   virtual void set_strategy(StrategyKind kind) = 0;
   virtual StrategyKind strategy() const = 0;
-  // Likewise, from the next flush or compaction on.
+  // Sets the compression of all tablets for future flushes and compactions. It is not persisted.
   virtual void set_compression(Compression compression) = 0;
   virtual Compression compression() const = 0;
   virtual Amplification amplification() const = 0;  // of all tablets together; counts never go down
   // The total_bytes of amplification(). It is cheap while no SSTable comes or goes.
   virtual uint64_t table_bytes() const { return amplification().total_bytes; }
-  virtual uint64_t temp_bytes() const { return 0; }  // of gauges(); cheap
-  // For a look now and then: looks at every table that has changed since the last time.
+  virtual uint64_t temp_bytes() const { return 0; }  // A cheap way to get StoreGauges::temp_bytes.
+  // Visits every table that has changed since the last call, so avoid calling it often.
   virtual StoreGauges gauges() = 0;
   virtual const TabletStoreMetrics& metrics() const = 0;
   virtual StoreResources resources() const { return {}; }  // This is cheap.
@@ -190,7 +193,7 @@ class TabletStore {
   virtual void set_scrub_rate(uint64_t bytes_per_second) = 0;
   virtual void set_delete_rate(uint64_t bytes_per_second) = 0;
   virtual const PacedDeleter& deleter() const = 0;
-  virtual const ScrubStatus& scrub_status() const = 0;  // of the newest one
+  virtual const ScrubStatus& scrub_status() const = 0;  // Describes the latest scrub.
 };
 
 }  // namespace cairn::storage

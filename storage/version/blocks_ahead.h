@@ -20,10 +20,10 @@ struct BlockAhead {
   std::string buffer;
   std::span<char> bytes;              // The part of `buffer` that the device fills.
   size_t begin = 0, size = 0;         // The place of the block in `bytes`.
-  std::optional<StoredBlock> stored;  // None: it has not come, or has failed its check.
+  std::optional<StoredBlock> stored;  // Unset while the read is pending, or if it or its checksum failed.
 };
 
-// A block stays at its address, and clear() keeps the buffers for the next batch. Thread safety: the loop.
+// A block stays at its address, and clear() keeps the buffers for the next batch. Thread safety: event loop only.
 class BlocksAhead {
  public:
   BlockAhead& add(const Sstable& table, uint32_t ordinal) {
@@ -66,7 +66,7 @@ class BlocksAhead {
 
  private:
   using Place = std::pair<const Sstable*, uint32_t>;
-  std::vector<Place> places_;  // Those of the first blocks, which are in use.
+  std::vector<Place> places_;  // Identifies the blocks in use, which are the first ones of `blocks_`.
   std::vector<std::unique_ptr<BlockAhead>> blocks_;
   size_t last_ = 0;  // The block that find() has found last.
 };

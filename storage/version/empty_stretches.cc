@@ -9,7 +9,7 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kStretchOverhead = 128;
-constexpr size_t kFoundMax = 256;  // by one walk
+constexpr size_t kFoundMax = 256;  // Limits the stretches that one scan records.
 // Every write searches the stretches. They are given up when that has cost more than finding them again would.
 constexpr uint64_t kUnusedWritesMin = 1U << 16;
 constexpr uint64_t kWritesPerRow = 4;
@@ -78,7 +78,7 @@ EmptyStretches::Entries::iterator EmptyStretches::erase(Entries::iterator at) {
   return by_begin_.erase(at);
 }
 
-// Those go that were not used for longest. Of the pieces of one stretch, the narrow ones go first.
+// Evicts the least recently used stretches. Among the pieces of one stretch, narrow ones go first.
 void EmptyStretches::shrink() {
   std::vector<Entries::iterator> order;
   order.reserve(by_begin_.size());
@@ -105,7 +105,8 @@ void StretchFinder::begin(bool back) {
 const Stretch* StretchFinder::look_at(std::string_view key, bool deleted) {
   const Stretch* known = deleted || asks_always_ ? known_at(key) : nullptr;
   if (deleted) ++passed_;
-  // A walk of older rows reports only what it has seen itself, for its owner has to check that.
+  // A scan without the newest memtable reports only keys that it has visited, because the caller must verify them
+  // against newer writes.
   if (!deleted || (known != nullptr && asks_always_)) {
     close();
     return known;

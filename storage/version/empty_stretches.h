@@ -1,4 +1,4 @@
-// Stretches of keys in which a tablet has only deleted rows. Walks find them, and later walks leap over them.
+// Caches key ranges that contain only tombstones. One scan finds such a "stretch", and later scans skip it.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,10 @@
 
 namespace cairn::storage {
 
-// No key from `begin` on and below `end` has a row.
+// A key range [begin, end) without live rows.
 struct Stretch {
   std::string begin, end;
-  uint64_t rows = 0;  // that a walk has passed to find it
+  uint64_t rows = 0;  // The number of deleted rows that a scan skipped in it.
 };
 
 // The stretches say nothing about files, so flushes and compactions leave them true. Any of them may be forgotten.
@@ -26,7 +26,7 @@ class EmptyStretches {
 
   bool empty() const { return by_begin_.empty(); }
   size_t bytes() const { return bytes_; }
-  // The stretch that has the key, or else the next one in the direction of a walk.
+  // Returns the stretch that contains the key, or else the next one in scan direction.
   std::optional<Stretch> ahead(std::string_view key, bool back) const;
   void copy_under(std::string_view prefix, EmptyStretches& to) const;
 
@@ -34,14 +34,15 @@ class EmptyStretches {
   void written(std::string_view key) {
     if (!by_begin_.empty()) cut_at(key);
   }
-  // Rows have come without written(). What a walk of an earlier epoch has found is void.
+  // Drops all stretches, after rows were added without written(). It starts a new epoch, which invalidates what running
+  // scans find.
   void forget();
   uint64_t epoch() const { return epoch_; }
 
  private:
   struct Entry {
     std::string end;
-    uint64_t used = 0;  // a later use has a higher number
+    uint64_t used = 0;  // The sequence number of the last use, for LRU eviction.
   };
   using Entries = std::map<std::string, Entry, std::less<>>;
 
@@ -50,26 +51,27 @@ class EmptyStretches {
   Entries::iterator erase(Entries::iterator at);
   void shrink();
 
-  Entries by_begin_;  // disjoint
+  Entries by_begin_;  // The stretches, keyed by their first key.
   size_t bytes_ = 0;
   uint64_t uses_ = 0;
-  uint64_t rows_ = 0;           // that were passed to find them
-  uint64_t unused_writes_ = 0;  // since the last use
+  uint64_t rows_ = 0;           // The deleted rows that scans skipped to find the stretches.
+  uint64_t unused_writes_ = 0;  // The number of writes since a stretch was last used.
   uint64_t epoch_ = 0;
 };
 
-// What one walk knows and learns about deleted rows. Its cursor tells it of every key. Not thread safe.
+// Helps one scan to skip known stretches and to find new ones. The scan reports every key to it. Not thread safe.
 class StretchFinder {
  public:
-  // A walk that lacks the newest memtable may take rows for alive that are known to be deleted.
+  // A scan without the newest memtable (kOlderRows) may see live rows inside a stretch, because it misses their
+  // tombstones.
   enum class Sees : uint8_t { kAll, kOlderRows };
-  static constexpr uint64_t kRowsMin = 32;  // of a stretch that is worth a note
+  static constexpr uint64_t kRowsMin = 32;  // Shorter stretches are not recorded.
 
   // `known` outlives the finder, and may grow meanwhile. The walk is `exhausted` after `passed_max` deleted rows.
   StretchFinder(const EmptyStretches& known, Sees sees, uint64_t passed_max = ~uint64_t{0});
 
-  void begin(bool back);  // at a key that need not follow the last one
-  // The next key. Null: the walk goes on as usual. Otherwise it leaps over that stretch.
+  void begin(bool back);  // Call this after every seek.
+  // Reports the scan's next key. Returns a stretch that the scan should skip, or null.
   const Stretch* meet(std::string_view key, bool deleted) {
     return deleted || present_.rows > 0 || asks_always_ ? look_at(key, deleted) : nullptr;
   }
@@ -91,7 +93,7 @@ class StretchFinder {
   bool looked_ahead_ = false;
   std::optional<Stretch> ahead_;
   Stretch present_;
-  bool leapt_ = false;  // within present_
+  bool leapt_ = false;  // The scan has skipped a known stretch inside `present_`.
   uint64_t passed_ = 0;
   std::vector<Stretch> found_;
 };

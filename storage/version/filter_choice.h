@@ -22,9 +22,9 @@ struct FilterChoice {
 
 // `runs` has the runs of one tree after the other, each tree's newest first.
 //
-// The filter of an oldest run only spares reads for absent keys, so those go first, the largest ones ahead. The next
-// two runs of a tree may follow, unless they are within the newest fifth of its filters. So a lookup reads at most
-// three blocks in vain. Filters come back only with an eighth of the limit to spare, so they do not come and go.
+// The filter of a tree's oldest run helps only with absent keys, so those filters are evicted first, largest first. The
+// next two runs may follow, unless they are within the newest fifth of the tree's filters. A lookup thus reads at most
+// three needless blocks. To avoid thrashing, filters are reloaded only if an eighth of the limit stays free.
 //
 // Invariant: the indexes and the held filters take at most the larger of `bytes_max` and `least_bytes`.
 FilterChoice choose_filters(std::span<const RunMemory> runs, uint64_t bytes_max);

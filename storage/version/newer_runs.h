@@ -1,4 +1,4 @@
-// What the runs above one run say about its rows.
+// Finds out whether newer sorted runs have overwritten or deleted a row.
 #pragma once
 
 #include <memory>
@@ -11,7 +11,7 @@ namespace cairn::storage {
 
 enum class RowFate : uint8_t { kLives, kOverwritten, kDeleted, kPrefixDeleted };
 
-// It may wait for the disk, and is fastest with keys in their order. Thread safety: one thread at a time, any.
+// It may wait for the disk, and is fastest with keys in their order. Thread safety: any thread, but one at a time.
 class NewerRuns {
  public:
   NewerRuns(std::shared_ptr<const Version> version, uint64_t run);
@@ -27,7 +27,7 @@ class NewerRuns {
 
   std::shared_ptr<const Version> version_;
   std::span<const Run> runs_;
-  std::vector<PrefixView> prefixes_;  // of the run itself too
+  std::vector<PrefixView> prefixes_;  // The prefix tombstones of the newer runs and of the row's own run.
   std::vector<OpenBlock> open_;       // one for each of runs_
   uint64_t bytes_read_ = 0;
 };

@@ -30,7 +30,7 @@ bool OlderRuns::may_hold_prefix(std::string_view prefix) {
   return false;
 }
 
-// A block that cannot be read only keeps a deletion alive. Reads and scrubs report the damage.
+// A read error counts as "may hold", which merely keeps a tombstone. Reads and scrubs report the corruption.
 bool OlderRuns::table_may_hold(const Sstable& table, std::string_view prefix, LastBlock& last) {
   const uint32_t ordinal = table.block_for(prefix);
   if (ordinal == table.blocks()) return false;

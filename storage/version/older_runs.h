@@ -1,4 +1,4 @@
-// What the runs below a new table may still have, which decides whether that table needs a deletion.
+// Checks whether older sorted runs may contain a key. If they cannot, a new SSTable can omit the key's tombstone.
 #pragma once
 
 #include <memory>
@@ -10,10 +10,10 @@
 
 namespace cairn::storage {
 
-// "No" is always certain. Thread safety: one thread at a time.
+// Answers can be false positives, but never false negatives. Only one thread may use an object at a time.
 class OlderRuns {
  public:
-  // Takes the runs below `run`, of its family. It reads at most `reads_max` blocks in its life.
+  // Covers the runs older than `run` in the same row family. The object reads at most `reads_max` blocks in total.
   OlderRuns(std::shared_ptr<const Version> version, uint64_t run, uint64_t reads_max = UINT64_MAX);
 
   bool may_hold(std::string_view key) const;  // Asks only key ranges and filters.

@@ -44,7 +44,7 @@ Result<std::optional<StoredBlock>> PageReads::read(const Sstable& table, uint32_
     if (buffer != buffers_.end()) buffers_.erase(buffer);
     if (buffers_.size() == kPageBuffersMax) buffers_.erase(buffers_.begin());
     BlockExtent extent(table, ordinal);
-    // A page that skips rows may leap again at once.
+    // A scan with a skip filter may seek again immediately, so do not read ahead after a seek.
     if (page_.skip == nullptr || use == BlockUse::kScan) extent.extend_for(page_, table, cache_);
     std::string bytes = unfilled_string(extent.stored.size);
     CAIRN_TRY(const auto got, table.read_cached(files, extent.stored.offset, bytes));

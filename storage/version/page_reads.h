@@ -17,16 +17,15 @@ struct BlockExtent {
 
   BlockExtent(const Sstable& table, uint32_t ordinal)
       : first(ordinal), end(ordinal + 1), stored(table.handle(ordinal)) {}
-  // Adds the neighbours that the page will probably need next, up to one that the cache has. Requires: it has one
-  // block.
-  // False: the page needs more than kBytesMax of this table.
+  // Extends a one-block extent by the adjacent blocks that the scan will probably need, stopping at a cached one.
+  // Returns false if the scan needs more than kBytesMax of this table.
   bool extend_for(const RowPage& page, const Sstable& table, BlockCache& cache);
 
   uint32_t first, end;
   BlockHandle stored;
 };
 
-// What one scan of a page reads from the kernel's page cache. Thread safety: the loop.
+// What one scan of a page reads from the kernel's page cache. Thread safety: event loop only.
 class PageReads {
  public:
   // Both outlive this object.

@@ -7,7 +7,7 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kPrefetchedRowsMax = 16;
-constexpr size_t kPrefetchedTablesMax = 8;  // of one row
+constexpr size_t kPrefetchedTablesMax = 8;  // Limits the tables that are prefetched for one row.
 
 struct ComingRow {
   std::string_view key;

@@ -9,8 +9,8 @@
 
 namespace cairn::storage {
 
-// A lookup waits for memory several times, one after the other. Here all rows take each of these steps together. It
-// reads no file, and counts as no use of a block.
+// A lookup suffers several dependent CPU cache misses. This takes each step for all rows together, so that the misses
+// overlap. It does no I/O, and does not affect block cache eviction.
 void prefetch_rows(std::span<const std::string> row_keys, const Memtable& memtable, const HotRows& hot,
                    const Version& version, BlockCache& cache);
 

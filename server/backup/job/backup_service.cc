@@ -16,8 +16,9 @@ namespace cairn::server::backup {
 namespace {
 
 constexpr Duration kJobLook = 50 * kMillisecond, kScheduleLook = 500 * kMillisecond;
-constexpr Duration kBackupTaskLease = 500 * kMillisecond;  // beyond that of SystemRowStore
-constexpr Duration kLostAfter = 3 * kSecond;               // longer than both together
+// A task's lease lasts this much longer than that of SystemRowStore.
+constexpr Duration kBackupTaskLease = 500 * kMillisecond;
+constexpr Duration kLostAfter = 3 * kSecond;  // Must exceed the sum of both leases.
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 
 Error needs_higher_level(std::string_view feature, uint32_t level) {
@@ -66,7 +67,7 @@ void BackupService::stop() {
   threads_.reset();
 }
 
-// The first thread gets less of the processors, and runs the BackupTasks. Listings need not wait for them.
+// One low-priority thread runs the BackupTasks. A second thread keeps listings from waiting behind them.
 BackgroundPool& BackupService::threads() {
   if (!threads_) threads_ = std::make_unique<BackgroundPool>(2, 0);
   return *threads_;
@@ -148,7 +149,7 @@ void BackupService::save(bool waits, ReplyDone done) {
 void BackupService::follow() {
   const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(ClusterWideValues::Name::kBackups));
   if (row.bytes.empty() || row.hash == catalog_hash_) return;
-  // What a killed process has left.
+  // On the first call, delete the scratch files that a killed process may have left.
   if (std::exchange(catalog_hash_, row.hash) == 0) {
     threads().submit(JobPriority::kLow, [dir = scratch_dir(node_.admin.data_dir())] {
       (void)storage::remove_tree(*storage::make_real_file_system(), dir);

@@ -8,7 +8,7 @@ namespace cairn::server::backup {
 namespace {
 constexpr size_t kOwnBatchBytes = size_t{512} << 10;
 constexpr Duration kTryCounted =
-    10 * kSecond;  // A try uses at most so much patience, for the node may have stood still.
+    10 * kSecond;  // One try counts at most this long towards the timeout, in case this node was paused.
 constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
 }  // namespace
 
@@ -18,7 +18,7 @@ RestoreClient::RestoreClient(BackupTask& backup_task, Duration patience)
 }
 
 Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
-  // SELECT goes alone: nothing may follow one that fails.
+  // SELECT is not pipelined, because after a failure the next writes would go to the wrong database.
   if (std::exchange(database_, database) != database) {
     CAIRN_TRY(const std::string reply, call(database, {"SELECT", std::to_string(database)}));
     CAIRN_TRY_VOID(transfer::leaves_of(reply));
@@ -49,7 +49,8 @@ void RestoreClient::start(Batch batch) {
                                share = backup_task_.share, input = std::move(input), promise]() mutable {
     const auto session = weak.lock();
     if (!session) return;
-    // One state of the catalog gives both the right to write and the fence. If that state is old, so is the fence.
+    // Take the permission and the fencing token from one read of the catalog. A stale permission then has a stale
+    // token, which the ranges reject.
     const BackupCatalog catalog = node.catalog();
     if (!catalog.job || !catalog.waits_for(*job, share))
       return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
@@ -71,7 +72,7 @@ Result<void> RestoreClient::finish() {
     for (transfer::Request& request : running_.requests) {
       std::string_view reply;
       take_verdict(replies, request.commands, reply);
-      // The room was checked, so a disk is full only until its compactions have caught up.
+      // Retry on a full disk. The space was checked beforehand, so compactions should free enough.
       if (request.must_repeat(reply) || reply.starts_with("-MISCONF")) {
         again.requests.push_back(std::move(request));
         trouble = reply;

@@ -14,7 +14,7 @@ namespace cairn::server::backup {
 // Thread safety: on the thread of the BackupTask.
 class RestoreClient final : public transfer::Target {
  public:
-  // A task may have only one RestoreClient. For `patience` the ranges may refuse every request.
+  // A task may have only one RestoreClient. It gives up when the ranges have refused all requests for `patience`.
   explicit RestoreClient(BackupTask& backup_task, Duration patience = 600 * kSecond);
 
   void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.

@@ -1,4 +1,4 @@
-// The keys that stand between a restore and a prefix rule: in the backup, and in the cluster.
+// Handles keys, in the backup or in the cluster, that conflict with a rule that routes a key prefix to a keyspace.
 #pragma once
 
 #include "server/cluster/backups/restore_conflicts.h"
@@ -7,7 +7,7 @@
 
 namespace cairn::server::backup {
 
-// Fails at the first key of a backup that a later rule would lead into another keyspace, which may be in use.
+// Fails at the first key that a prefix rule newer than the backup would route to another keyspace, which may be in use.
 class LaterRuleCheck final : public transfer::Sink {
  public:
   // The rules concern the keys of `database` in the backup.

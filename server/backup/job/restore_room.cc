@@ -18,7 +18,7 @@ Result<uint64_t> room_for_load(const BackupTask& backup_task, const RestoreLoad&
     // The downloaded files do not count for the disk's budget.
     uint64_t room = std::min(free, room_for_rows + load.download_bytes);
     for (const RangeId range : load.replaced) {
-      // A full node would miss the flush, so it frees nothing.
+      // A node with a full disk would not receive the FLUSHDB, so the replaced data does not count as free.
       const auto replica = node.admin.replica(range);
       if (replica && room_for_rows != 0) room += replica->tablet.amplification.total_bytes;
     }

@@ -40,13 +40,13 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-// Keeps a leader that has stood still from changing the system range after the end of its job. Requires: the directory
-// is current.
+// Keeps a leader that was paused from changing the system range after its job has ended. Requires: the directory is
+// current.
 bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
 
-// Returns the reason why an object of the backup `id` was not found. A store that lists other backups is not away, so
-// it is of no use to wait for it.
+// Explains why an object of the backup `id` is missing. If the store lists other backups but not this one, it was
+// deleted, and waiting would not help.
 Error why_not_found(const Store& store, const std::string& id, Error not_found) {
   const Result<Listing> backups = store.objects().list("backups");
   if (!backups || backups->empty() || backups->contains(id)) return not_found;
@@ -82,7 +82,7 @@ class Restoration {
  private:
   bool is_whole_backup() const { return order_.keyspace.empty(); }
   const std::string& name_of(KeyspaceId saved) const { return names_.at(saved); }
-  // All workers and the proof leave out the same keys: those that were due when the job began.
+  // All workers and the final verification use this time, so that they skip the same expired keys.
   uint64_t now_ms() const { return std::max(backup_task_.job.began_ms, manifest_.cut.wall_ms); }
 
   Result<std::string> get_chunk(const std::string& name) {
@@ -90,7 +90,7 @@ class Restoration {
       Result<std::string> chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
       if (!store_.get("backups/" + manifest_.id)) return why_not_found(store_, manifest_.id, chunk.error());
-      // The store answers for other objects, but it may have come back only just now.
+      // The store is reachable, but may have just recovered. Try once more before declaring the chunk missing.
       chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
       store_.note_damage(name);
@@ -114,7 +114,7 @@ class Restoration {
     return {};
   }
 
-  // Without rules, which come one by one.
+  // Returns the record for creating the keyspace. Its prefix rules are left out, and added one by one later.
   KeyspaceRecord record_for(KeyspaceId id) const {
     KeyspaceRecord record = saved_.keyspace(id);
     record.rules.clear();
@@ -126,7 +126,7 @@ class Restoration {
     return record;
   }
 
-  // Of the backup -> of the cluster. The keyspace exists.
+  // Maps the backup's database numbers to the cluster's. Requires: the keyspace exists in the cluster.
   Result<std::map<uint64_t, uint64_t>> databases_of(KeyspaceId saved) const {
     CAIRN_TRY(const KeyspaceId id, live_id(saved));
     std::map<uint64_t, uint64_t> databases{{saved_.keyspace(saved).number, live_.keyspace(id).number}};
@@ -136,14 +136,16 @@ class Restoration {
     return databases;
   }
 
-  // Until the saved keyspace is made, this is its stand-in.
+  // Returns the cluster's id for a saved keyspace. Until that is created, it is the id of the keyspace that occupies
+  // its place (its "stand-in").
   Result<KeyspaceId> live_id(KeyspaceId saved) const {
     const auto id = stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
     if (!id) return objection("the keyspace {} was deleted meanwhile", name_of(saved));
     return *id;
   }
 
-  // The planner of an earlier build would refuse the requests that a restore makes behind its fence.
+  // Whether the restore may remove conflicting keyspaces and keys. An older planner would refuse that while they are
+  // fenced.
   bool may_clear_way() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
   bool is_admitted() const { return backup_task_.job.restored.admitted; }
   uint64_t own_fence() const { return import_number(backup_task_.job.fence().import); }
@@ -151,8 +153,8 @@ class Restoration {
     return may_clear_way() ? stand_in_for(saved_, saved, live_) : std::nullopt;
   }
 
-  // Whether the saved keyspace is going to take the place of a stand-in. Without --replace that must have nothing to
-  // lose.
+  // Whether the saved keyspace will replace one that occupies its place. Without --replace, that one must hold nothing
+  // that would be lost.
   Result<bool> displaces_stand_in(KeyspaceId saved) {
     const std::optional<KeyspaceId> id = stand_in(saved);
     if (!id) return false;
@@ -208,7 +210,8 @@ class Restoration {
       return objection("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
     if (order_.replace && live_.level() < kFeedGapsLevel && Feed::decode(live_.feed(live)).is_on())
       return objection("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that", name_of(saved));
-    // Applications select it by its number. A `default` with databases has the low ones.
+    // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers
+    // as databases.
     const uint32_t number = saved_.keyspace(saved).number;
     if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
       return objection("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
@@ -239,8 +242,8 @@ class Restoration {
     return found != rules.end() ? *found : PrefixRule();
   }
 
-  // A rule moves no keys, and clients may have written some with its prefix since its keyspace was deleted. kInUse:
-  // there are such strays.
+  // Fails with kInUse if keys with the prefix ("strays") exist in the keyspace that owns it now. A new rule moves no
+  // keys, so it would hide them.
   Result<void> check_prefix_free(const std::string& prefix, KeyspaceId saved) const {
     const KeyspaceId from = keyspace_of_prefix(live_, prefix);
     using Found = std::optional<std::string>;
@@ -284,7 +287,7 @@ class Restoration {
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
-      // The row of `default` is written without a request, so nobody else would check its level.
+      // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
         if (const std::string why = leader_zones_objection(saved_.keyspace(), live_.level()); !why.empty())
           return objection("the keyspace default cannot be made as it was: {}", why);
@@ -322,7 +325,7 @@ class Restoration {
     for (const PeerView& peer : peers) {
       if (peer.reachable) nodes.push_back(peer.record.id);
     }
-    std::vector<BackupJob::Part> parts{{kSystemRange, nodes, 0}};  // so every node looks at its disk
+    std::vector<BackupJob::Part> parts{{kSystemRange, nodes, 0}};  // This part makes every node check its disk space.
     for (const CutPart& part : chosen_parts()) parts.push_back({part.range.id, nodes});
     return CatalogEdit([parts, id = manifest_.id](BackupCatalog& catalog) {
       if (!catalog.job) return;
@@ -372,9 +375,9 @@ class Restoration {
     return load;
   }
 
-  // A restore that replaces reads all its keys once before it removes any. The backup of the present keys is no way
-  // back from a damaged chunk, because it shares the chunks of all tables that have not changed. Any restore reads the
-  // keys that a later rule might concern.
+  // With --replace, all saved keys are read once before anything is deleted. The safety backup would not help after a
+  // corrupt chunk, because it shares the chunks of unchanged tables. Every restore reads the keys that a newer prefix
+  // rule might affect.
   Result<CatalogEdit> measure() {
     const std::vector<CutPart> parts = begin_own_parts();
     CAIRN_TRY_VOID(check_room_for_restore(backup_task_, load()));
@@ -391,7 +394,7 @@ class Restoration {
     return end_of_share(backup_task_);
   }
 
-  // Asks until the directory shows it, for an answer may get lost.
+  // Repeats a request until the cluster's metadata shows its effect, because replies can be lost.
   using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
   Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
@@ -414,7 +417,7 @@ class Restoration {
     return [request](const NodeParts& node, auto done) { node.admin.request(request, false, std::move(done)); };
   }
 
-  // Returns the choices of the saved `default`, as far as that of the cluster could have them.
+  // Returns the settings of the saved `default` that are valid for the cluster's `default`.
   KeyspaceRecord saved_choices_of_default() const {
     KeyspaceRecord record = saved_.keyspace();
     if (live_.whole()) {
@@ -424,8 +427,8 @@ class Restoration {
     return record;
   }
 
-  // A keyspace that is replaced keeps its choices. An old size limit or retention would delete keys that are not saved
-  // yet, and may be the very mistake that is undone.
+  // A replaced keyspace keeps its current settings. An old size limit or retention could delete keys that are not
+  // backed up yet, and may be the very mistake being undone.
   Result<void> choose_for_default() {
     if (order_.replace || live_.keyspace() != KeyspaceRecord()) return {};
     const KeyspaceRecord record = saved_choices_of_default();
@@ -434,7 +437,8 @@ class Restoration {
         [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
   }
 
-  // The request of a rule from behind the fence brings its number. Before that, none is needed.
+  // Builds the request for a prefix rule. Once the restore has fenced the keyspace, the request must carry the fence's
+  // number.
   Request rule_request(const std::string& prefix, KeyspaceId taker) const {
     KeyspaceRecord record = live_.keyspace(taker);
     record.rules = {{prefix}};
@@ -443,8 +447,8 @@ class Restoration {
         .kind = Request::Kind::kChangeKeyspace, .serial = is_behind_fence ? own_fence() : 0, .text = record.encode()};
   }
 
-  // Makes the missing rules, until it comes to one that has to wait for the fence: its keyspace is not made yet, or
-  // strays have to be saved and removed first. Such a rule must not turn out to be impossible only after the emptying.
+  // Creates the missing prefix rules, up to the first that must wait for the fence because its keyspace is missing or
+  // conflicting keys exist. Waiting rules are still checked now, so that they cannot fail after the data is deleted.
   Result<void> make_rules() {
     bool waits = false;
     for (const auto& [prefix, saved] : missing_rules()) {
@@ -468,7 +472,7 @@ class Restoration {
     return {};
   }
 
-  // A stand-in gives way only behind the fence, where no client can write to it any more.
+  // A keyspace that occupies the saved one's place is replaced only after it is fenced against client writes.
   Result<void> make_keyspace(KeyspaceId saved) {
     KeyspaceRecord record = record_for(saved);
     CAIRN_TRY(const bool displaces, displaces_stand_in(saved));
@@ -480,12 +484,12 @@ class Restoration {
         "the keyspace " + record.name, [&] { return live_.keyspace_named(record.name).has_value(); },
         asking(
             {.kind = Request::Kind::kCreateKeyspace, .serial = displaces ? own_fence() : 0, .text = record.encode()}));
-    // A client may have made a stand-in just now.
+    // A client may have just created a keyspace in this place, which is then replaced later.
     return !made && !is_admitted() && displaces_stand_in(saved).value_or(false) ? Result<void>() : made;
   }
 
-  // What cannot be made yet is made when this stage runs again, behind the fence. Until then the fence also closes the
-  // keyspaces that may have strays.
+  // This stage runs again after fencing, and then creates what it cannot create yet. Until then the fence also covers
+  // keyspaces that may hold conflicting keys.
   Result<CatalogEdit> make_keyspaces() {
     for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
     if (is_whole_backup()) CAIRN_TRY_VOID(choose_for_default());
@@ -546,7 +550,7 @@ class Restoration {
     return end_of_share(backup_task_);
   }
 
-  // Returns the census of what it has written, by the databases of the cluster.
+  // Restores one range, and returns the key counts and digests of what it wrote, by target database.
   Result<Census> write_range(const CutPart& part) {
     CAIRN_TRY(const KeyspaceId id, live_id(part.range.keyspace_id));
     CAIRN_TRY(const auto databases, databases_of(part.range.keyspace_id));
@@ -564,7 +568,7 @@ class Restoration {
     return census.renumbered(databases);
   }
 
-  // A proof that fails ends the job from this stage, so that no other leader can finish it as a good one.
+  // A failed verification ends the job at once, so that a new leader cannot finish it as successful.
   Result<CatalogEdit> prove() {
     if (const Result<void> proved = prove_restore(backup_task_, now_ms()); !proved) {
       CAIRN_TRY_VOID(backup_task_.go_on());
@@ -621,7 +625,7 @@ class Restoration {
     return saved_.shared(static_cast<char>(name)).bytes;
   }
 
-  // Repeats a change of a row of the system range after passing errors.
+  // Changes a row of the system range, and retries after transient errors.
   Result<void> change_row(std::string_view what, const Ask& ask) {
     for (uint64_t tries = 0;; ++tries) {
       CAIRN_TRY(const std::string reply,
@@ -663,7 +667,8 @@ class Restoration {
                          : change_row("notify-keyspace-events", changing(ClusterWideValues::Name::kEventClasses, set));
   }
 
-  // No `db=` may come to mean another keyspace.
+  // Returns the saved database numbers that mean something else in this cluster. A restored ACL rule `db=` must not
+  // grant access to those.
   std::vector<uint32_t> numbers_of_others() const {
     std::vector<uint32_t> numbers;
     for (const auto& [id, record] : saved_.keyspaces()) {
@@ -703,7 +708,8 @@ class Restoration {
     return fmt::format("; {} has the number {}, and had {}", name_of(saved), live_.keyspace(*live).number, number);
   }
 
-  // What fails here costs nothing else. The indexes come last, because they take longest.
+  // A failure in one of these steps is reported, but does not stop the others. Indexes come last, because they take
+  // longest.
   Result<CatalogEdit> finish(std::vector<std::string> flaws = {}) {
     std::vector<std::string> names;
     std::string remarks;
@@ -747,7 +753,7 @@ class Restoration {
   BackupReader reader_;
   RestoreClient client_{backup_task_};
   Directory saved_, live_;
-  std::map<KeyspaceId, std::string> names_;  // of the chosen keyspaces of the backup: their names in the cluster
+  std::map<KeyspaceId, std::string> names_;  // Maps each saved keyspace that is restored to its name in the cluster.
 };
 
 }  // namespace

@@ -39,8 +39,8 @@ Result<uint64_t> keys_lost_since(const BackupTask& backup_task, const Manifest& 
 
 }  // namespace
 
-// The sizes are asked for after the cut, so a backup that lacks the keys never seems to have them. If they show a loss,
-// only a census can tell whether it came before the cut or after it.
+// Key counts are read after the snapshot, so a backup never appears to have keys that were deleted before it. If the
+// counts have dropped, only counting the snapshot itself shows whether it is affected.
 RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cut& cut) {
   const BackupOrder& order = backup_task.job.order;
   RetentionNotes with_census{.before = order.before};

@@ -6,16 +6,16 @@
 
 namespace cairn::server::backup {
 
-// Returns the notes with which a backup of this cut begins. They say whether its census is skipped.
+// Returns the initial retention notes for a backup of this snapshot. They say whether counting its keys is skipped.
 RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cut& cut);
-// Compares a manifest that has all its ranges with the backup before it, and puts the losses into its notes.
+// Compares the key counts of a complete manifest with the previous backup, and records large drops in its notes.
 Result<void> note_losses(const BackupTask& backup_task, const Store& store, Manifest& manifest);
 
 struct Cleared {
-  uint64_t deleted = 0;  // So many older backups have gone.
+  uint64_t deleted = 0;  // The number of older backups that were deleted.
   bool swept = false;
 };
-// Deletes the backups that nothing keeps any longer, and sweeps if that is due.
+// Deletes the backups that no retention rule keeps, and from time to time removes unreferenced chunks.
 Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest);
 Result<void> remove_backup(const Store& store, const std::string& id);
 

@@ -15,12 +15,12 @@ namespace cairn::server::backup {
 namespace {
 using Stage = BackupJob::Stage;
 
-// The nodes tell each other through the store: first the cut, and then what each has sent.
+// Nodes exchange partial manifests through the store: first the snapshot's description, then what each has uploaded.
 std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
 std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
 
-// `is_skipped`: `latest` does not choose that backup. Then it must neither put off the next scheduled one, nor hide
-// that this is overdue. In a store without other backups it still shows that the store is in use.
+// Records the store's newest backup in the catalog. One that `latest` skips (`is_skipped`) must not postpone the
+// schedule or hide an overdue backup, so its time counts only if the store has no other.
 CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census, bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
@@ -48,7 +48,7 @@ Result<CatalogEdit> take_cut(BackupTask& backup_task, const Store& store) {
   });
 }
 
-// The flush of the mark may wait behind others.
+// Retries, because the memtable flush for the snapshot may be queued behind other flushes.
 Result<ConsistentCutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t cut, const CutPart& part) {
   constexpr int kTries = 12;
   for (int tries = 1;; ++tries) {
@@ -91,8 +91,8 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
     backup_task.moved = lacking_bytes;
     return {};
   };
-  // This comes before the listing: a sweep takes its list away only when those chunks are gone. The release of level 13
-  // could not read a chunk under another name.
+  // Read the pending deletions before listing the chunks, because their list is removed only after the chunks are gone.
+  // Builds at level 13 cannot read renamed chunks.
   std::set<std::string> condemned;
   if (backup_task.level >= kFencedRestoresLevel) {
     CAIRN_TRY(condemned, store.condemned_chunks());
@@ -102,7 +102,7 @@ Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const 
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
     CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_image(backup_task, cut.id, part));
-    // The census comes first, so that it takes time which the limit on the rate would otherwise spend in waiting.
+    // Count the keys first, to use time that the upload rate limit would otherwise spend waiting.
     std::optional<SavedCensus> counted;
     if (sends && !begun.notes.skipped_census && part.range.id != kSystemRange) {
       CAIRN_TRY(counted, count_keys(backup_task, uploader, part.range, *image, cut.wall_ms));
@@ -143,7 +143,8 @@ Result<CatalogEdit> check_room(const BackupTask& backup_task, const Store& store
 
 Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& store) {
   const BackupJob& job = backup_task.job;
-  Result<Manifest> written = Manifest::find(store, job.order.backup);  // by an earlier leader
+  // An earlier leader may have written the manifest already.
+  Result<Manifest> written = Manifest::find(store, job.order.backup);
   if (written || written.error().code != ErrorCode::kNotFound) return written;
   CAIRN_TRY(Manifest manifest, Manifest::read(store, cut_name(job)));
   for (size_t share = 0; share < job.shares.size(); ++share) {
