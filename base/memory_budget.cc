@@ -64,7 +64,7 @@ void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consum
   account(consumer).reserved += bytes - std::exchange(reservation.bytes_, bytes);  // modulo 2^64
 }
 
-uint64_t MemoryBudget::share() const { return std::max(total_ / 8, kSmallBytes); }
+uint64_t MemoryBudget::guaranteed_bytes() const { return std::max(total_ / 8, kSmallBytes); }
 
 bool MemoryBudget::try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
                                uint64_t granted_bytes) {
@@ -80,28 +80,28 @@ std::string MemoryBudget::refuse(MemoryConsumer consumer) {
          std::string(kMemoryConsumerNames.at(static_cast<size_t>(consumer))) + "; nothing was changed";
 }
 
-bool MemoryBudget::has_room_for(MemoryConsumer consumer, uint64_t bytes) const {
+bool MemoryBudget::may_admit(MemoryConsumer consumer, uint64_t bytes) const {
   if (total_ == kUnlimited || admitted_ < 2) return true;
   const uint64_t reserved = account(consumer).reserved, of_turns = turn_bytes_;
   return reserved - std::min(reserved, of_turns) + bytes <= total_ / 16 && !exhausted();
 }
 
 void MemoryBudget::admit(MemoryConsumer consumer, uint64_t bytes, Start start) {
-  if (waiting_.empty() && has_room_for(consumer, bytes)) return begin({consumer, bytes, std::move(start)});
+  if (waiting_.empty() && may_admit(consumer, bytes)) return start_admitted({consumer, bytes, std::move(start)});
   ++account(consumer).waits;
   waiting_.push_back({consumer, bytes, std::move(start)});
 }
 
 void MemoryBudget::admit_waiting() {
-  while (!waiting_.empty() && has_room_for(waiting_.front().consumer, waiting_.front().bytes)) {
+  while (!waiting_.empty() && may_admit(waiting_.front().consumer, waiting_.front().bytes)) {
     Waiting next = std::move(waiting_.front());
     waiting_.pop_front();
-    begin(std::move(next));
+    start_admitted(std::move(next));
   }
   if (!turns_.empty()) admit_turns();
 }
 
-void MemoryBudget::begin(Waiting work) {
+void MemoryBudget::start_admitted(Waiting work) {
   MemoryReservation reservation;
   reserve(reservation, work.consumer, work.bytes);
   reservation.admitted_ = true;
@@ -118,18 +118,18 @@ void MemoryBudget::set_resident(uint64_t bytes) {
 
 // Returns the bytes that can be allocated right now. Memory that the block cache or a command has freed stays resident
 // for a while, so it counts as available only after the next measurement.
-uint64_t MemoryBudget::left_at_once() const {
+uint64_t MemoryBudget::available_now() const {
   const uint64_t most = turns_and_replies_max_;
   return std::min(left(), most - std::min(most, turns_and_replies()));
 }
 
 bool MemoryBudget::is_alone(const MemoryReservation& turn) const {
-  return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= share();
+  return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= guaranteed_bytes();
 }
 
-bool MemoryBudget::fits_beside_others(const MemoryReservation& turn, uint64_t bytes) const {
+bool MemoryBudget::fits_with_others(const MemoryReservation& turn, uint64_t bytes) const {
   const uint64_t more = bytes - turn.bytes();
-  return turns_and_replies() + more <= share() || more <= left_at_once();
+  return turns_and_replies() + more <= guaranteed_bytes() || more <= available_now();
 }
 
 void MemoryBudget::resize_turn(MemoryReservation& turn, uint64_t bytes) {
@@ -142,7 +142,7 @@ MemoryBudget::Growth MemoryBudget::grow_turn(MemoryReservation& turn, uint64_t b
   if (bytes <= turn.bytes()) return Growth::kGranted;
   const bool overtakes = turn.bytes() == 0 && has_waiting_turns();
   if (overtakes && bytes > total_ / 64) return Growth::kMustWait;
-  if (!fits_beside_others(turn, bytes)) {
+  if (!fits_with_others(turn, bytes)) {
     if (overtakes || !is_alone(turn)) return Growth::kMustWait;
     if (bytes > lone_turn_bytes_ && bytes - turn.bytes() > left()) return Growth::kTooLarge;
   }
@@ -162,7 +162,7 @@ void MemoryBudget::admit_turns() {
   for (size_t waited = turns_.size(); waited > 0 && !turns_.empty(); --waited) {
     MemoryReservation turn;
     const uint64_t bytes = turns_.front().bytes;
-    const bool fits = fits_beside_others(turn, bytes);
+    const bool fits = fits_with_others(turn, bytes);
     if (!fits && !is_alone(turn)) return;
     resize_turn(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
     Start start = std::move(turns_.front().start);
@@ -182,7 +182,7 @@ void MemoryBudget::fail_stalled_turns(Instant now) {
   std::vector<std::pair<Start, MemoryReservation>> passing;
   for (Waiting& next : std::exchange(turns_, {})) {
     MemoryReservation turn;
-    if (fits_beside_others(turn, next.bytes)) {
+    if (fits_with_others(turn, next.bytes)) {
       resize_turn(turn, next.bytes);
       passing.emplace_back(std::move(next.start), std::move(turn));
     } else {
@@ -199,7 +199,7 @@ void MemoryBudget::fail_stalled_turns(Instant now) {
 }
 
 bool MemoryBudget::try_reserve_reply(MemoryReservation& reservation, uint64_t bytes) {
-  if (account(MemoryConsumer::kConnections).reserved > share() && bytes > left_at_once()) return false;
+  if (account(MemoryConsumer::kConnections).reserved > guaranteed_bytes() && bytes > available_now()) return false;
   reserve(reservation, MemoryConsumer::kConnections, bytes);
   return true;
 }

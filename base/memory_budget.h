@@ -154,15 +154,16 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   Account& account(MemoryConsumer consumer) { return accounts_.at(static_cast<size_t>(consumer)); }
   const Account& account(MemoryConsumer consumer) const { return accounts_.at(static_cast<size_t>(consumer)); }
   bool may_reserve(MemoryConsumer consumer, uint64_t more) const {
-    return account(consumer).reserved + more <= share() || more <= left();
+    return account(consumer).reserved + more <= guaranteed_bytes() || more <= left();
   }
-  bool has_room_for(MemoryConsumer consumer, uint64_t bytes) const;
-  void begin(Waiting work);
-  uint64_t share() const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
-  uint64_t left_at_once() const;
+  bool may_admit(MemoryConsumer consumer, uint64_t bytes) const;
+  void start_admitted(Waiting work);
+  uint64_t guaranteed_bytes()
+      const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
+  uint64_t available_now() const;
   uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
   bool is_alone(const MemoryReservation& turn) const;
-  bool fits_beside_others(const MemoryReservation& turn, uint64_t bytes) const;
+  bool fits_with_others(const MemoryReservation& turn, uint64_t bytes) const;
   void resize_turn(MemoryReservation& turn, uint64_t bytes);
   void admit_turns();
 

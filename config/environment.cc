@@ -49,7 +49,7 @@ std::string letters_of(std::string_view name) {
 
 // Other programs also use the prefix: Kubernetes sets CAIRN_PORT for a service named `cairn`. So an unknown variable is
 // an error only if it looks like a misspelled setting.
-void judge_unknown(NodeConfig& config, const std::string& name, const std::map<std::string, Variable>& known) {
+void check_unknown_variable(NodeConfig& config, const std::string& name, const std::map<std::string, Variable>& known) {
   std::vector<std::string> names;
   std::string meant;
   for (const auto& [candidate, variable] : known) {
@@ -70,7 +70,8 @@ void judge_unknown(NodeConfig& config, const std::string& name, const std::map<s
 }
 
 // Handles a NAME_FILE variable: sets the secret to the first line of that file.
-Result<void> take_file(NodeConfig& config, std::string_view key, const std::string& path, const std::string& where) {
+Result<void> read_secret_file(NodeConfig& config, std::string_view key, const std::string& path,
+                              const std::string& where) {
   bool marked = false;
   const auto text = read_text(path, &marked);
   const std::string file = "'" + visible(path) + "' ";
@@ -102,14 +103,14 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     if (!name.starts_with(kPrefix)) continue;
     const auto found = known.find(name);
     if (found == known.end()) {
-      judge_unknown(config, name, known);
+      check_unknown_variable(config, name, known);
       continue;
     }
     const std::string where = "environment " + name;
     const Variable& variable = found->second;
     const std::string other = std::exchange(taken[variable.key], name);
     if (!other.empty()) doubt(config, invalid(where, "is set together with " + other + "; take one of them away"));
-    CAIRN_TRY_VOID((variable.file ? take_file : take)(config, variable.key->name, value, where));
+    CAIRN_TRY_VOID((variable.file ? read_secret_file : take)(config, variable.key->name, value, where));
   }
   return {};
 }

@@ -66,7 +66,7 @@ class File {
   Result<void> read() {
     try {  // yaml-cpp throws; no exception leaves this function
       const YAML::Node root = YAML::Load(text_);
-      look_behind();
+      check_extra_documents();
       if (root.IsNull()) return {};
       if (!root.IsMap()) return no_mapping(root);
       CAIRN_TRY_VOID(walk(root, ""));
@@ -81,7 +81,7 @@ class File {
   std::string line(std::ptrdiff_t number) const { return path_ + ":" + std::to_string(number + 1); }
 
   // Reports further YAML documents in the file, because only the first one is read.
-  void look_behind() {
+  void check_extra_documents() {
     constexpr int kDocumentsMax = 16;  // After an unexpected comma, the parser would yield documents forever.
     const auto more = [&](int at) { doubt(config_, invalid(line(at), "a second document is here, and is not read")); };
     std::istringstream in(text_);
@@ -195,13 +195,13 @@ class File {
     }
     if (!value.IsScalar()) return no_scalar(key, value, at);
     CAIRN_TRY_VOID(check_ends_in_its_line(value, name));
-    for (const std::string& what : doubts_about(value, at))
+    for (const std::string& what : warnings_about(value, at))
       doubt(config_, invalid(where, in_quotes(name) + " " + what));
     return set_key(config_, name, value.Scalar(), where);
   }
 
   Error no_scalar(const KeySpec& key, const YAML::Node& value, int at) const {
-    const char sign = value_sign(at);
+    const char sign = first_value_char(at);
     if (sign == '{' || sign == '[' || sign == '&') {
       return invalid(line(at), in_quotes(key.name) + " begins with " + sign + kNeedsQuotes);
     }
@@ -212,7 +212,7 @@ class File {
   }
 
   // Returns warnings for a value that probably differs from what its author intended.
-  std::vector<std::string> doubts_about(const YAML::Node& value, int at) const {
+  std::vector<std::string> warnings_about(const YAML::Node& value, int at) const {
     const std::string& text = value.Scalar();
     const bool plain = value.Tag() == "?";
     std::vector<std::string> found;
@@ -223,7 +223,8 @@ class File {
       found.emplace_back("is not UTF-8 text: save the file in that encoding");
     }
     std::string_view bytes;
-    if (const std::string odd = odd_blank(text, bytes); !odd.empty() && written_from(static_cast<size_t>(at), bytes)) {
+    if (const std::string odd = odd_blank(text, bytes);
+        !odd.empty() && appears_literally(static_cast<size_t>(at), bytes)) {
       found.push_back("has " + odd + "; if it is meant, write it as \"\\uXXXX\"");
     }
     if (plain && typographic_quotes(text)) {
@@ -236,7 +237,7 @@ class File {
   }
 
   // Returns the first character of the value on line `at`, or '\0' if the line has no value.
-  char value_sign(int at) const {
+  char first_value_char(int at) const {
     const std::string& text = lines_[static_cast<size_t>(at)];
     const size_t colon = text.find(": ");
     const size_t first = colon == std::string::npos ? colon : text.find_first_not_of(' ', colon + 1);
@@ -244,7 +245,7 @@ class File {
   }
 
   // Whether `bytes` stand in the file as they are, and not as an escape.
-  bool written_from(size_t first_line, std::string_view bytes) const {
+  bool appears_literally(size_t first_line, std::string_view bytes) const {
     return std::any_of(lines_.begin() + static_cast<std::ptrdiff_t>(std::min(first_line, lines_.size())), lines_.end(),
                        [&](const std::string& line) { return line.find(bytes) != std::string::npos; });
   }

@@ -51,7 +51,7 @@ std::string value_text(std::string_view name, const ProtocolEvent& event, Protoc
 }
 
 // Returns how a protocol speaks of a kind that it shares with others, or nothing if it has no words of its own.
-std::string_view own_words(ProtocolEvent::Kind kind, Protocol protocol) {
+std::string_view protocol_specific_text(ProtocolEvent::Kind kind, Protocol protocol) {
   using enum ProtocolEvent::Kind;
   struct Wording {
     Protocol protocol;
@@ -201,7 +201,7 @@ EventKindFacts facts_of(ProtocolEvent::Kind kind) {
 }
 
 std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t count) {
-  std::string_view rest = own_words(event.kind, protocol);
+  std::string_view rest = protocol_specific_text(event.kind, protocol);
   if (rest.empty()) rest = facts_of(event.kind).text;
   std::string text;
   for (size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {

@@ -44,7 +44,7 @@ bool is_fit_to_lead(const PlanDraft::Node& node) { return node.is->may_lead && n
 
 // Whether the node should give up leading this range, because it leads for nearby clients and its event loop is
 // saturated.
-bool is_relieved(const PlanDraft& draft, const RangeCondition& range, const NodeCondition& node) {
+bool should_shed_leadership(const PlanDraft& draft, const RangeCondition& range, const NodeCondition& node) {
   return draft.options.balance && node.loop_is_full &&
          (node.id == range.clients_node || (!node.zone.empty() && node.zone == range.clients_zone));
 }
@@ -77,8 +77,8 @@ std::string wish_text(const LeaderPlace& place) {
 }
 
 // Removes nodes with a saturated event loop from the candidates, unless no healthy node would remain.
-void relieve_full_loops(PlanDraft& draft, const PlanDraft::Range& range, LeaderChoice& choice) {
-  const auto is_full = [&](NodeId id) { return is_relieved(draft, *range.is, *draft.node(id).is); };
+void exclude_saturated_nodes(PlanDraft& draft, const PlanDraft::Range& range, LeaderChoice& choice) {
+  const auto is_full = [&](NodeId id) { return should_shed_leadership(draft, *range.is, *draft.node(id).is); };
   const auto can_help = [&](NodeId id) { return !is_full(id) && is_fit_to_lead(draft.node(id)); };
   if (std::ranges::none_of(choice.nodes, is_full) || std::ranges::none_of(choice.nodes, can_help)) return;
   std::erase_if(choice.nodes, [&](NodeId id) { return !can_help(id); });
@@ -86,7 +86,8 @@ void relieve_full_loops(PlanDraft& draft, const PlanDraft::Range& range, LeaderC
 
 // Moves a replica to `places[wanted]`, unless that worsens the spread over zones and machines or empties a better
 // location. Returns whether it did.
-bool bring_copy(PlanDraft& draft, PlanDraft::Range& range, std::span<const LeaderPlace> places, size_t wanted) {
+bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<const LeaderPlace> places,
+                           size_t wanted) {
   const LeaderPlace& place = places[wanted];
   PlanDraft::Node *best_from = nullptr, *best_to = nullptr;
   std::optional<std::tuple<ptrdiff_t, Crowding, uint64_t, uint64_t>> best_rank;
@@ -138,14 +139,14 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
     choice.nodes = range.replicas;
     if (present != nullptr && !is_fit_to_lead(*present)) choice.reason = node_text(range.preferred) + " is unhealthy";
   }
-  relieve_full_loops(draft, range, choice);
-  if (present != nullptr && is_relieved(draft, *range.is, *present->is))
+  exclude_saturated_nodes(draft, range, choice);
+  if (present != nullptr && should_shed_leadership(draft, *range.is, *present->is))
     choice.reason = "the loop of " + node_text(range.preferred) + " is full";
   return choice;
 }
 
 bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node) {
-  if (is_relieved(draft, *range.is, *node.is)) return false;
+  if (should_shed_leadership(draft, *range.is, *node.is)) return false;
   for (const LeaderPlace& place : places_of(draft, *range.is)) {
     if (!fit_copies_in(draft, range, place).empty()) return place.has(*node.is);
   }
@@ -176,7 +177,7 @@ void plan_copies_for_leaders(PlanDraft& draft) {
       if (count_copies_in(draft, range, places[i]) != 0) {
         has_better = true;
       } else if ((places[i].is_named() || (!has_better && range.is->load != 0)) &&
-                 bring_copy(draft, range, places, i)) {
+                 move_replica_to_place(draft, range, places, i)) {
         break;
       }
     }

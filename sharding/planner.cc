@@ -41,7 +41,7 @@ PlanDraft::Node* free_destination(PlanDraft& draft, const PlanDraft::Range& rang
 }
 
 // Cancels a move whose target is leaving, dead or unable to take replicas. Returns whether it did.
-bool take_back_move(PlanDraft& draft, PlanDraft::Range& range) {
+bool cancel_stuck_move(PlanDraft& draft, PlanDraft::Range& range) {
   for (const NodeId id : range.is->moving_to) {
     const PlanDraft::Node& node = draft.node(id);
     if (std::ranges::binary_search(range.is->replicas, id) || (node.stays() && !node.is->given_up)) continue;
@@ -203,7 +203,7 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
 // In order of urgency: replicas on dead nodes, missing replicas, and then replicas on leaving nodes.
 void plan_repairs(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!take_back_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);
+    if (!cancel_stuck_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);
   }
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.busy && range.is->led) count_copies(draft, range);

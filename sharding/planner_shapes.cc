@@ -40,7 +40,7 @@ class Shapes {
   }
 
   // One round at a time, because the number of ranges is known only when no order is under way.
-  void follow_nodes() {
+  void match_node_count() {
     if (std::ranges::any_of(draft_.ranges, [](const auto& range) { return range.is->busy; })) return;
     const size_t wanted = std::clamp<size_t>(options_.ranges_per_node * draft_.staying, 1, kSlots);
     const std::string reason = std::to_string(draft_.staying) + " nodes have " + std::to_string(wanted) + " ranges";
@@ -69,7 +69,7 @@ class Shapes {
       const RangeCondition& is = *range.is;
       if (is.bytes > limit) {
         halve(range, "it has " + std::to_string(is.bytes) + " bytes, more than " + std::to_string(limit));
-      } else if (is.hot_split > is.first_slot && is.hot_split <= is.last_slot && pass_on_half(range, led_load)) {
+      } else if (is.hot_split > is.first_slot && is.hot_split <= is.last_slot && try_offload_half(range, led_load)) {
         split(range, is.hot_split, "it serves " + std::to_string(is.load) + " commands a second");
       }
     }
@@ -77,7 +77,7 @@ class Shapes {
 
   // A node has one event loop, so splitting for load helps only if another node can lead one half and remain clearly
   // less busy than the current leader. If so, returns true and moves that load in `led_load`.
-  bool pass_on_half(const PlanDraft::Range& range, std::map<NodeId, uint64_t>& led_load) const {
+  bool try_offload_half(const PlanDraft::Range& range, std::map<NodeId, uint64_t>& led_load) const {
     if (!draft_.traffic) return true;
     if (traffic_.split_is_costly || traffic_.mostly_crosses) return false;
     uint64_t* least = nullptr;
@@ -215,7 +215,7 @@ bool belongs_together(uint64_t keyspace_bytes, uint64_t split_bytes, const Traff
 void plan_shapes(PlanDraft& draft) {
   if (draft.ranges.empty()) return;
   if (draft.options.policy == Rebalancing::kDynamic) Shapes(draft).follow_data();
-  if (draft.options.policy == Rebalancing::kProportional) Shapes(draft).follow_nodes();
+  if (draft.options.policy == Rebalancing::kProportional) Shapes(draft).match_node_count();
 }
 
 }  // namespace cairn::sharding

@@ -44,8 +44,9 @@ Result<std::string> BackupUploader::read_chunk(const std::string& path, const Sa
   return bytes;
 }
 
-Result<BackupUploader::Known> BackupUploader::learn(const Store& store, const storage::TabletImage& image,
-                                                    size_t number, const std::string& path, SavedFile file) const {
+Result<BackupUploader::Known> BackupUploader::hash_chunks(const Store& store, const storage::TabletImage& image,
+                                                          size_t number, const std::string& path,
+                                                          SavedFile file) const {
   if (const Result<void> sound = image.check(number); !sound) return unreadable(sound.error());
   Known known{std::move(file)};
   storage::FileHash hash;
@@ -68,7 +69,7 @@ Result<SavedRange> BackupUploader::go_through(const Store& store, RangeId range,
   for (const storage::TabletImage::File& file : image.files()) {
     const std::pair key(file.path, store.id());
     if (!known_.contains(key)) {
-      CAIRN_TRY(Known learnt, learn(store, image, hashes.size(), file.path, {file.name, file.bytes}));
+      CAIRN_TRY(Known learnt, hash_chunks(store, image, hashes.size(), file.path, {file.name, file.bytes}));
       known_.emplace(key, std::move(learnt));
     }
     const Known& known = known_.at(key);

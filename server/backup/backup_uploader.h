@@ -42,8 +42,8 @@ class BackupUploader {
     uint64_t hash = 0;
     std::vector<uint64_t> chunk_hashes = {};
   };
-  Result<Known> learn(const Store& store, const storage::TabletImage& image, size_t number, const std::string& path,
-                      SavedFile file) const;
+  Result<Known> hash_chunks(const Store& store, const storage::TabletImage& image, size_t number,
+                            const std::string& path, SavedFile file) const;
   Result<std::string> read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const;
 
   const std::unique_ptr<storage::FileSystem> fs_;

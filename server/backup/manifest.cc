@@ -26,7 +26,7 @@ void fields(Io& io, StoredManifest& m) {
 }
 
 // Validates a manifest entry, because its names are used as file paths and object keys.
-bool is_sound(const SavedFile& file) {
+bool is_valid_saved_file(const SavedFile& file) {
   return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_own_name) &&
          file.chunks.size() == file.bytes / kChunkBytes + (file.bytes % kChunkBytes != 0 ? 1 : 0);
 }
@@ -86,7 +86,9 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
   if (!document) return document.error();
   auto stored = cairn::decode_fields<StoredManifest>(kManifestFormat, *document);
   auto cut = stored ? Cut::decode(stored->cut) : std::nullopt;
-  const auto has_sound_files = [](const SavedRange& saved) { return std::ranges::all_of(saved.files, is_sound); };
+  const auto has_sound_files = [](const SavedRange& saved) {
+    return std::ranges::all_of(saved.files, is_valid_saved_file);
+  };
   if (!stored || !cut || cut->parts.empty() || !std::ranges::all_of(stored->ranges, has_sound_files))
     return Error{ErrorCode::kUnsupported, name + " is malformed, or of a later version of Cairn"};
   for (size_t at = 0; at < std::min(stored->ranges.size(), stored->censuses.size()); ++at)

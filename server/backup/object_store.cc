@@ -18,7 +18,7 @@ class DirectoryObjects final : public ObjectStore {
   explicit DirectoryObjects(std::string root) : root_(std::move(root)) {}
 
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
-    return explained(put_through_draft(name, bytes, replace));
+    return with_read_only_hint(put_through_temp_file(name, bytes, replace));
   }
 
   Result<std::string> get(const std::string& name) override {
@@ -45,7 +45,7 @@ class DirectoryObjects final : public ObjectStore {
   Result<void> remove(const std::string& name) override {
     const std::string path = join_path(root_, name);
     const Result<void> removed = fs_->remove(path);
-    if (!removed) return removed.error().code == ErrorCode::kNotFound ? Result<void>() : explained(removed);
+    if (!removed) return removed.error().code == ErrorCode::kNotFound ? Result<void>() : with_read_only_hint(removed);
     return fs_->sync_dir(storage::parent_dir(path));
   }
 
@@ -57,7 +57,7 @@ class DirectoryObjects final : public ObjectStore {
  private:
   // The systemd unit makes all but a few folders read-only for the service, while a shell can write to them. Without
   // this advice the operator would look for the cause in the mounts.
-  Result<void> explained(Result<void> done) const {
+  Result<void> with_read_only_hint(Result<void> done) const {
     struct statvfs mount {};
     if (done || ::statvfs(root_.c_str(), &mount) != 0 || (mount.f_flag & ST_RDONLY) == 0) return done;
     done.error().message += ". The folder is read-only for this process. Under systemd, add ReadWritePaths=" + root_ +
@@ -67,7 +67,7 @@ class DirectoryObjects final : public ObjectStore {
 
   // Writes through a uniquely named temporary file, because other nodes may write the same object. Garbage collection
   // removes abandoned ones.
-  Result<void> put_through_draft(const std::string& name, std::string_view bytes, bool replace) {
+  Result<void> put_through_temp_file(const std::string& name, std::string_view bytes, bool replace) {
     const std::string path = join_path(root_, name), folder = storage::parent_dir(path);
     CAIRN_TRY(const std::string mark, random_bytes(8));
     const std::string draft = join_path(root_, "drafts/" + to_hex(mark));

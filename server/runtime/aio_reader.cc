@@ -66,7 +66,7 @@ void AioReader::submit() {
     }
     const auto taken = ::syscall(SYS_io_submit, context_, pointers.size(), pointers.data());
     for (auto at = static_cast<size_t>(std::max<int64_t>(taken, 0)); at < requests.size(); ++at)
-      pass_on(take(requests[at].aio_data));
+      read_by_fallback(take(requests[at].aio_data));
   }
 }
 
@@ -92,7 +92,7 @@ void AioReader::reap() {
     ended.emplace_back(take(event.data), event.res);
   submit();  // Keep the disk busy while the callbacks run.
   for (auto& [read, result] : ended)
-    std::cmp_equal(result, read.out.size()) ? read.done(read.out.size()) : pass_on(std::move(read));
+    std::cmp_equal(result, read.out.size()) ? read.done(read.out.size()) : read_by_fallback(std::move(read));
 }
 
 AioReader::Read AioReader::take(size_t slot) {

@@ -41,7 +41,7 @@ class AioReader final : public storage::AsyncReader {
   void await_completions();
   void reap();
   Read take(size_t slot);
-  void pass_on(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
+  void read_by_fallback(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
 
   EventLoop& loop_;
   storage::AsyncReader& otherwise_;

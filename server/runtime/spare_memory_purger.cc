@@ -37,7 +37,7 @@ std::optional<T> figure(const std::string& name) {
   return mallctl(name.c_str(), &value, &size, nullptr, 0) == 0 ? std::optional(value) : std::nullopt;
 }
 
-void refresh_figures() {
+void refresh_allocator_stats() {
   uint64_t epoch = 1;
   (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch);
 }
@@ -47,7 +47,7 @@ uint64_t allocator_page_bytes() { return figure("arenas.page").value_or(0); }
 
 // 4096 stands for all arenas (MALLCTL_ARENAS_ALL).
 AllocatorFacts read_allocator_facts() {
-  refresh_figures();
+  refresh_allocator_stats();
   return {.allocated = figure("stats.allocated").value_or(0),
           .active = figure("stats.active").value_or(0),
           .resident = figure("stats.resident").value_or(0),
@@ -76,7 +76,7 @@ std::vector<void*> claim_purged_extents() {
   const unsigned arenas = figure<unsigned>("arenas.narenas").value_or(0);
   for (int round = 0; round < kClaimRounds; ++round) {
     const size_t before = claimed.size();
-    refresh_figures();
+    refresh_allocator_stats();
     for (unsigned arena = 0; arena < arenas; ++arena) {
       const std::vector<size_t> sizes = sizes_within_purged_extents(arena);
       for (auto size = sizes.rbegin(); size != sizes.rend(); ++size) {

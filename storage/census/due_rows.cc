@@ -28,7 +28,7 @@ DueRow row_at(const std::string& rows, size_t at) {
 }  // namespace
 
 // Returns when to process the bucket for `expiry_ms`: a narrow bucket at its end, and a wide one at its start.
-uint64_t DueRows::look_at(uint64_t expiry_ms, uint64_t now_ms) {
+uint64_t DueRows::bucket_time(uint64_t expiry_ms, uint64_t now_ms) {
   const uint64_t distance = expiry_ms - std::min(expiry_ms, now_ms);
   if (distance <= kWidthShare * kPreciseMs) return (expiry_ms / kPreciseMs + 1) * kPreciseMs;
   uint64_t width = kPreciseMs;
@@ -53,7 +53,7 @@ void DueRows::defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows) {
 }
 
 void DueRows::put(std::string_view key, uint64_t expiry_ms, uint64_t now_ms) {
-  std::vector<std::string>& pieces = slots_[look_at(expiry_ms, now_ms)].pieces;
+  std::vector<std::string>& pieces = slots_[bucket_time(expiry_ms, now_ms)].pieces;
   const size_t before = pieces.empty() ? 0 : pieces.back().size();
   if (pieces.empty()) bytes_ += kSlotBytes;
   if (pieces.empty() || before >= kPieceBytes) pieces.emplace_back();
@@ -98,7 +98,7 @@ bool DueRows::needs_fill(uint64_t by_ms) const {
   return by_ms >= complete_until_ms_ && !slots_.contains(complete_until_ms_ + kPreciseMs);
 }
 
-bool DueRows::look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due) {
+bool DueRows::process_buckets(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due) {
   while (!slots_.empty() && slots_.begin()->first <= now_ms) {
     const auto first = slots_.begin();
     Slot& slot = first->second;
@@ -121,10 +121,12 @@ bool DueRows::look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* d
 }
 
 bool DueRows::take(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
-  return look(now_ms, rows_max, &keys);
+  return process_buckets(now_ms, rows_max, &keys);
 }
 
-void DueRows::forget_before(uint64_t ms) { (void)look(ms - std::min<uint64_t>(ms, 1), kForgottenAtOnce, nullptr); }
+void DueRows::forget_before(uint64_t ms) {
+  (void)process_buckets(ms - std::min<uint64_t>(ms, 1), kForgottenAtOnce, nullptr);
+}
 
 uint64_t DueRows::untaken_from_ms() const {
   if (slots_.empty()) return complete_until_ms_;

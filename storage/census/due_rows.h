@@ -63,11 +63,11 @@ class DueRows {
   // Time buckets, keyed by when to process them. At that time a narrow bucket has only expired rows, and a wide one is
   // redistributed into narrower buckets.
   using Slots = std::map<uint64_t, Slot>;
-  static uint64_t look_at(uint64_t expiry_ms, uint64_t now_ms);
+  static uint64_t bucket_time(uint64_t expiry_ms, uint64_t now_ms);
   void put(std::string_view key, uint64_t expiry_ms, uint64_t now_ms);
   // Processes at most `rows_max` entries of the buckets up to `now_ms`, and appends expired keys to `due` unless it is
   // null. Returns true if more remain.
-  bool look(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
+  bool process_buckets(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
   void drop(Slots::iterator slot);
 
   size_t bytes_max_;

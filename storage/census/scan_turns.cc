@@ -15,7 +15,7 @@ constexpr size_t kUrgentScansMax = 2;
 
 void ScanTurns::ask(uint64_t bytes, Begin begin) {
   waiting_.emplace(begun_bytes_ + bytes, Waiting{bytes, std::move(begin)});
-  give_turn();
+  start_next_scan();
 }
 
 void ScanTurns::ask_urgently(Begin begin) {
@@ -48,10 +48,10 @@ void ScanTurns::end() {
   const Instant now = clock_.now();
   if (holder_ == Holder::kQueued) rests_until_ = now + std::min(kRestsOfScan * (now - began_), kScanRestMax);
   holder_ = Holder::kNobody;
-  give_turn();
+  start_next_scan();
 }
 
-void ScanTurns::give_turn() {
+void ScanTurns::start_next_scan() {
   while (holder_ == Holder::kNobody && !waiting_.empty()) {
     began_ = clock_.now();
     if (began_ < rests_until_) {
@@ -60,7 +60,7 @@ void ScanTurns::give_turn() {
         const auto self = weak.lock();
         if (!self) return;
         (*self)->is_armed_ = false;
-        (*self)->give_turn();
+        (*self)->start_next_scan();
       });
       return;
     }

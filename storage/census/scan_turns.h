@@ -39,7 +39,7 @@ class ScanTurns {
     uint64_t bytes;
     Begin begin;
   };
-  void give_turn();
+  void start_next_scan();
   void begin_urgent();
 
   Executor& loop_;

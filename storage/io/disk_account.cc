@@ -15,7 +15,7 @@ constexpr uint64_t kProbeBeyondQuota = 64U << 20;
 constexpr uint64_t kProbedFreeMax = uint64_t{2} << 30;  // A probe allocates all free space, and the loop waits for it.
 constexpr uint64_t kReserveSteps = 8;  // The reserve file grows in this many steps between two powers of two.
 
-int64_t counted(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
+int64_t capped_signed(uint64_t bytes) { return static_cast<int64_t>(std::min(bytes, kCountedMax)); }
 uint64_t or_zero(int64_t bytes) { return static_cast<uint64_t>(std::max<int64_t>(bytes, 0)); }
 }  // namespace
 
@@ -24,11 +24,11 @@ void DiskAccount::update(const Facts& facts) {
   reported_free_ = facts_.free = std::min(facts.free, kCountedMax);
   const uint64_t own = facts_.used + facts_.reserve;
   if (quota_) facts_.free = std::min(facts_.free, *quota_ - std::min(*quota_, own));
-  room_ = available() - counted(owed()) - counted(facts_.claimed);
-  if (CAIRN_PLANTED("disk-account-forgets-claims")) room_ += counted(facts_.claimed);
+  room_ = available() - capped_signed(owed()) - capped_signed(facts_.claimed);
+  if (CAIRN_PLANTED("disk-account-forgets-claims")) room_ += capped_signed(facts_.claimed);
   // A share of the whole volume could be more than other programs have ever left free, and writes would never resume.
   const uint64_t usable = std::min(size(), own + facts_.free);
-  full_ = room_ < (full_ ? counted(std::min(usable / kResumeShare, kResumeRoomMax)) : 0);
+  full_ = room_ < (full_ ? capped_signed(std::min(usable / kResumeShare, kResumeRoomMax)) : 0);
 }
 
 void DiskAccount::note_refused_write() {
@@ -49,11 +49,13 @@ uint64_t DiskAccount::size() const {
 }
 
 int64_t DiskAccount::available() const {
-  const int64_t on_disk = counted(facts_.free + facts_.reserve);
-  return limits_.budget != 0 ? std::min(on_disk, counted(limits_.budget) - counted(facts_.used)) : on_disk;
+  const int64_t on_disk = capped_signed(facts_.free + facts_.reserve);
+  return limits_.budget != 0 ? std::min(on_disk, capped_signed(limits_.budget) - capped_signed(facts_.used)) : on_disk;
 }
 
-int64_t DiskAccount::unclaimed() const { return available() - counted(facts_.claimed + facts_.drawn + limits_.slack); }
+int64_t DiskAccount::unclaimed() const {
+  return available() - capped_signed(facts_.claimed + facts_.drawn + limits_.slack);
+}
 
 uint64_t DiskAccount::owed() const {
   const Debts& debts = facts_.debts;
@@ -65,9 +67,10 @@ bool DiskAccount::grants(uint64_t bytes, DiskUse use) const {
   const uint64_t kept = facts_.claimed + facts_.drawn + limits_.slack + facts_.debts.start;
   switch (use) {
     case DiskUse::kOwed: return true;
-    case DiskUse::kFreeing: return counted(bytes) <= counted(facts_.free + facts_.reserve) - counted(kept);
+    case DiskUse::kFreeing:
+      return capped_signed(bytes) <= capped_signed(facts_.free + facts_.reserve) - capped_signed(kept);
     case DiskUse::kCompaction: return !full_ && bytes <= room() / 2;
-    case DiskUse::kIncoming: return counted(bytes) <= room_;
+    case DiskUse::kIncoming: return capped_signed(bytes) <= room_;
   }
   return false;
 }
@@ -83,11 +86,11 @@ uint64_t DiskAccount::reserve_wanted() const {
 }
 
 uint64_t DiskAccount::reserve_beside_claims(uint64_t more) const {
-  return std::min(facts_.reserve, std::max(or_zero(unclaimed() - counted(more)), facts_.debts.start));
+  return std::min(facts_.reserve, std::max(or_zero(unclaimed() - capped_signed(more)), facts_.debts.start));
 }
 
 const char* DiskAccount::check_invariants() const {
-  if (room() > 0 && room_ + counted(owed()) + counted(facts_.claimed) > available())
+  if (room() > 0 && room_ + capped_signed(owed()) + capped_signed(facts_.claimed) > available())
     return "disk space that is owed or claimed is offered to new writes";
   if (room_ < 0 && !full_) return "writes are admitted although the disk cannot cover its debts";
   if (quota_ && facts_.free > 0 && facts_.used + facts_.reserve + facts_.free > *quota_)
@@ -96,7 +99,7 @@ const char* DiskAccount::check_invariants() const {
   const uint64_t for_start = std::min({facts_.debts.start, facts_.reserve, limits_.reserve_max});
   if (reserve_wanted() < for_start || reserve_beside_claims(kCountedMax) < for_start)
     return "the reserve file would shrink below what a restart needs";
-  const uint64_t spendable = or_zero(counted(facts_.free + facts_.reserve) - counted(for_start));
+  const uint64_t spendable = or_zero(capped_signed(facts_.free + facts_.reserve) - capped_signed(for_start));
   if (for_start > 0 && grants(spendable + 1, DiskUse::kFreeing))
     return "a compaction could claim the disk space that a restart needs";
   return nullptr;

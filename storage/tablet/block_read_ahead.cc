@@ -72,8 +72,8 @@ void BlockReadAhead::add(RangeId range, std::string_view row_key, uint64_t hash)
     credit_ -= kCostOfProbe;
     return;
   }
-  BlockReads::Way way = device.way_to(*table, handle, store_.mutable_metrics());
-  if (!way.file) return;
+  BlockReads::ReadPlan plan = device.plan_read(*table, handle, store_.mutable_metrics());
+  if (!plan.file) return;
   if (!open_ && spare_.empty()) open_ = std::make_shared<Batch>(store_.alive());
   if (!open_) {
     open_ = std::move(spare_.back());
@@ -86,15 +86,15 @@ void BlockReadAhead::add(RangeId range, std::string_view row_key, uint64_t hash)
   BlockAhead& block = open_->blocks.add(*table, ordinal);
   block.version = tablet->version();
   block.size = handle.size;
-  block.begin = way.begin;
-  block.bytes = way.aligned_in(block.buffer);
-  block.file = std::move(way.file);
+  block.begin = plan.begin;
+  block.bytes = plan.aligned_in(block.buffer);
+  block.file = std::move(plan.file);
   bytes_ += block.size;
   ++open_->reading;
-  way.reader->read(*block.file, handle.offset - way.begin, block.bytes,
-                   [this, batch = open_, &block](const Result<size_t>& got) {
-                     if (!batch->store.expired()) was_read(batch, block, got);
-                   });
+  plan.reader->read(*block.file, handle.offset - plan.begin, block.bytes,
+                    [this, batch = open_, &block](const Result<size_t>& got) {
+                      if (!batch->store.expired()) on_block_read(batch, block, got);
+                    });
 }
 
 bool BlockReadAhead::start(Task done) {
@@ -105,11 +105,11 @@ bool BlockReadAhead::start(Task done) {
   const uint64_t use = ++open_->use;
   while (!awaited_.empty() && !is_awaited(awaited_.front())) awaited_.pop_front();
   awaited_.emplace_back(std::move(open_), use);
-  if (!watches_) watch();
+  if (!watches_) check_timeouts();
   return true;
 }
 
-void BlockReadAhead::was_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got) {
+void BlockReadAhead::on_block_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got) {
   block.file.reset();
   if (got && *got >= block.begin + block.size) {
     const auto checked = block.table->check(block.ordinal, {block.bytes.data() + block.begin, block.size});
@@ -118,7 +118,7 @@ void BlockReadAhead::was_read(const std::shared_ptr<Batch>& batch, BlockAhead& b
   CAIRN_ASSERT(batch->reading > 0);
   if (--batch->reading > 0) return;
   if (batch->done) {
-    end_wait(*batch);
+    run_callback(*batch);
     if (batch->store.expired()) return;
   } else {
     --overdue_;
@@ -126,7 +126,7 @@ void BlockReadAhead::was_read(const std::shared_ptr<Batch>& batch, BlockAhead& b
   recycle(batch);
 }
 
-void BlockReadAhead::end_wait(Batch& batch) {
+void BlockReadAhead::run_callback(Batch& batch) {
   BlocksAhead* const before = store_.block_reads().lend(&batch.blocks);
   std::exchange(batch.done, nullptr)();
   if (!batch.store.expired()) store_.block_reads().lend(before);
@@ -144,7 +144,7 @@ void BlockReadAhead::recycle(const std::shared_ptr<Batch>& batch) {
 bool BlockReadAhead::is_awaited(const Wait& wait) { return wait.first->use == wait.second && wait.first->done; }
 
 // One timer serves all batches. A batch that times out continues with the blocks that have arrived.
-void BlockReadAhead::watch() {
+void BlockReadAhead::check_timeouts() {
   const auto alive = store_.alive();
   const Instant now = store_.env().clock->now();
   watches_ = true;
@@ -153,13 +153,13 @@ void BlockReadAhead::watch() {
     awaited_.pop_front();
     if (!is_awaited(wait)) continue;
     ++overdue_;
-    end_wait(*wait.first);
+    run_callback(*wait.first);
     if (alive.expired()) return;
   }
   watches_ = !awaited_.empty();
   if (!watches_) return;
   store_.env().loop->run_after(awaited_.front().first->due - now, [this, alive] {
-    if (!alive.expired()) watch();
+    if (!alive.expired()) check_timeouts();
   });
 }
 

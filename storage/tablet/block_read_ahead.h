@@ -39,7 +39,7 @@ class BlockReadAhead {
   static BlockReadAhead* of(TabletStore& store);  // Null: the store is not one that TabletStore::open() has made.
 
   // Whether add() is worth calling. It is not without credit, or while reads of a timed-out batch are still pending.
-  bool pays() const { return credit_ > 0 && overdue_ == 0; }
+  bool is_worthwhile() const { return credit_ > 0 && overdue_ == 0; }
   void note_cold_row();  // A lookup has needed the device.
   void add(RangeId range, std::string_view row_key, uint64_t hash);
   // Closes the batch, and calls `done` when its blocks are read. They are visible to lookups only during `done`.
@@ -53,10 +53,10 @@ class BlockReadAhead {
   using Wait = std::pair<std::shared_ptr<Batch>, uint64_t>;
 
   static bool is_awaited(const Wait& wait);
-  void was_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got);
-  void end_wait(Batch& batch);
+  void on_block_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got);
+  void run_callback(Batch& batch);
   void recycle(const std::shared_ptr<Batch>& batch);
-  void watch();
+  void check_timeouts();
 
   StoreImpl& store_;
   int credit_ = 0;  // How many more add() calls may find nothing to read before prefetching stops.

@@ -19,7 +19,7 @@ namespace cairn::storage {
 class BlockReads {
  public:
   // How the device is read for one block.
-  struct Way {
+  struct ReadPlan {
     std::shared_ptr<const File> file;  // Null: the file is closed, and only a background thread may open it.
     AsyncReader* reader = nullptr;
     size_t alignment = 1;
@@ -47,7 +47,7 @@ class BlockReads {
   BlocksAhead* lend(BlocksAhead* blocks) { return std::exchange(lent_ahead_, blocks); }
 
   // Pass `probed` if a page cache probe has already started reading the block. Direct I/O would then read it twice.
-  Way way_to(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics, bool probed = false);
+  ReadPlan plan_read(const Sstable& table, const BlockHandle& block, TabletStoreMetrics& metrics, bool probed = false);
   BlockReadAhead& ahead() { return ahead_; }
 
  private:

@@ -81,25 +81,25 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
       self_(std::make_shared<TabletCensus*>(this)) {
   if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
   due_shares_->join(due_);
-  if (!tables) arm(kLookAfter);
+  if (!tables) start_timer(kLookAfter);
 }
 
 TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
-void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
+void TabletCensus::index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
   const size_t before = due_.bytes();
   due_.add(key, expiry_ms, time_ms);
   due_shares_->grew(due_, before);
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
 
-void TabletCensus::first_written(std::string_view key) {
+void TabletCensus::queue_lookup(std::string_view key) {
   if (reads_.nothing_below()) return;
   put_bytes(first_, key);
-  if (first_.size() > kLookupBytesMax) give_up_lookups();
-  arm(kLookAfter);
+  if (first_.size() > kLookupBytesMax) abandon_lookups();
+  start_timer(kLookAfter);
 }
 
 void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
@@ -118,8 +118,7 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
   if (found == MemtableAnswer::kFound) change -= weight_of_row(op.key, old.size());
   counts_.changed(change);
   // For a counted row, wrote() or removed() requests the lookup, which also finds its old size.
-  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted)
-    first_written(op.key);
+  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted) queue_lookup(op.key);
 }
 
 // Subtracts the size of the deleted rows: at once for those in this memtable, and after a lookup for older ones.
@@ -145,29 +144,29 @@ void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
   deleted.hidden_prefixes = table.prefixes().under(prefix);
   prefixes_bytes_ += prefix.size();
   prefixes_.push_back(std::move(deleted));
-  if (prefixes_bytes_ > kLookupBytesMax) give_up_lookups();
-  arm(kLookAfter);
+  if (prefixes_bytes_ > kLookupBytesMax) abandon_lookups();
+  start_timer(kLookAfter);
 }
 
-void TabletCensus::arm(Duration delay) {
+void TabletCensus::start_timer(Duration delay) {
   if (std::exchange(armed_, true)) return;
   reads_.store().env().loop->run_after(delay, [weak = std::weak_ptr(self_)] {
     const auto self = weak.lock();
     if (!self) return;
     (*self)->armed_ = false;
-    (*self)->tend();
+    (*self)->run_pending_work();
   });
 }
 
-void TabletCensus::tend() {
+void TabletCensus::run_pending_work() {
   if (reads_.unfit()) return;
-  if (!counts_.known()) ask_for_scan();
-  if (under_way_ == 0) look_up(JobPriority::kLow);
-  if (awaits_lookup() || (!counts_.known() && !scanning_)) arm(kLookAfter);
+  if (!counts_.known()) request_scan();
+  if (under_way_ == 0) start_lookup(JobPriority::kLow);
+  if (awaits_lookup() || (!counts_.known() && !scanning_)) start_timer(kLookAfter);
 }
 
 // Start the pending lookups now, while the sealed view still contains exactly the data older than this memtable.
-void TabletCensus::sealing() { look_up(JobPriority::kLow); }
+void TabletCensus::sealing() { start_lookup(JobPriority::kLow); }
 
 void TabletCensus::cleared(uint64_t next) {
   first_.clear();
@@ -192,16 +191,16 @@ std::optional<RowSum> TabletCensus::tables() const {
 // ---- lookups ----
 
 // Drops the pending lookups and marks the count as unknown, so that a scan recomputes it.
-void TabletCensus::give_up_lookups() {
+void TabletCensus::abandon_lookups() {
   first_ = {};
   prefixes_.clear();
   prefixes_bytes_ = 0;
   counts_.lost();
 }
 
-void TabletCensus::look_up(JobPriority priority) {
+void TabletCensus::start_lookup(JobPriority priority) {
   if (!awaits_lookup()) return;
-  if (under_way_ >= kLookupsMax) return give_up_lookups();
+  if (under_way_ >= kLookupsMax) return abandon_lookups();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
   lookup->memtable = reads_.mutable_table().id();
@@ -223,13 +222,13 @@ void TabletCensus::look_up(JobPriority priority) {
       const auto owner = alive.lock();
       if (!owner) return;
       (*owner)->census().lookup_ended();
-      if (const auto self = weak.lock()) (*self)->looked_up(*lookup);
+      if (const auto self = weak.lock()) (*self)->on_lookup_done(*lookup);
     });
     return false;
   });
 }
 
-void TabletCensus::looked_up(const RowLookup& lookup) {
+void TabletCensus::on_lookup_done(const RowLookup& lookup) {
   CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
   const bool knew_tables = counts_.tables().has_value();
@@ -249,18 +248,18 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
   for (Waiter& waiter : ready) spoiled ? count(std::move(waiter.done)) : waiter.done(waiter.sum);
-  if (!counts_.known()) arm(kLookAfter);
+  if (!counts_.known()) start_timer(kLookAfter);
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
   if (!weighs() && tablet_.weighs().value_or(false)) {
     has_weight_ = reads_.store().options().has_weight;
-    give_up_lookups();
+    abandon_lookups();
   }
-  if (counts_.known()) look_up(JobPriority::kHigh);  // This can make the count unknown.
+  if (counts_.known()) start_lookup(JobPriority::kHigh);  // This can make the count unknown.
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
-    return ask_for_scan();
+    return request_scan();
   }
   if (under_way_ == 0) return answer_later<RowSum>(*reads_.store().env().loop, std::move(done), total());
   waiters_.push_back({counts_.total(), lookups_, under_way_, std::move(done)});
@@ -274,7 +273,7 @@ void TabletCensus::end(const Error& error) {
 
 // ---- scans ----
 
-void TabletCensus::ask_for_scan() {
+void TabletCensus::request_scan() {
   if (scanning_) return;
   if (const auto error = reads_.unfit()) return end(*error);
   ScanTurns& turns = reads_.store().census().scan_turns();
@@ -285,7 +284,7 @@ void TabletCensus::ask_for_scan() {
     };
   };
   if (uncounted_.empty()) {
-    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::take_turn));
+    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::begin_queued_scan));
   } else if (!std::exchange(awaits_urgent_scan_, true)) {
     turns.ask_urgently(calling(&TabletCensus::begin_urgent_scan));
   }
@@ -301,7 +300,7 @@ bool TabletCensus::begin_urgent_scan() {
 }
 
 // Declining is safe, because the timer and take_due() keep requesting a scan while one is needed.
-bool TabletCensus::take_turn() {
+bool TabletCensus::begin_queued_scan() {
   awaits_turn_ = false;
   if (scanning_ || reads_.unfit() || (counts_.known() && leg_asked_ms_ == 0)) return false;
   scan(true, false);
@@ -338,7 +337,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
       const auto owner = alive.lock();
       if (owner && has_turn) (*owner)->census().scan_turns().end();
       if (owner && is_urgent) (*owner)->census().scan_turns().end_urgent();
-      if (const auto self = weak.lock()) (*self)->scanned(*scan);
+      if (const auto self = weak.lock()) (*self)->on_scan_done(*scan);
     });
   };
   // The scan of a tablet that was dropped, split or replaced ends at once, since it holds up others and keeps files.
@@ -351,7 +350,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
   env.background->submit(JobPriority::kHigh, [step] { return step().more; });
 }
 
-void TabletCensus::scanned(RowScan& scan) {
+void TabletCensus::on_scan_done(RowScan& scan) {
   CAIRN_ASSERT_MSG(scanning_, "one scan runs at a time");
   scanning_ = false;
   if (scan.error) {
@@ -377,7 +376,7 @@ void TabletCensus::scanned(RowScan& scan) {
       answer_later<RowSum>(*reads_.store().env().loop, std::move(done), scan.sum);
     }
   }
-  if (!counts_.known()) arm(kLookAfter);
+  if (!counts_.known()) start_timer(kLookAfter);
   if (has_counted) reads_.store().census().save_sums();
 }
 
@@ -388,7 +387,7 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
   const auto ask_for_leg = [&] {
     if (scanning_) return;
     leg_asked_ms_ = std::max<uint64_t>(now_ms, 1);
-    ask_for_scan();
+    request_scan();
   };
   // With `rows_max` 0 the caller is waiting for expired rows to disappear, so the refill is not postponed.
   if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();

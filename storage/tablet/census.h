@@ -38,17 +38,17 @@ class TabletCensus {
   // Records a write to a counted row.
   void wrote(const Memtable::Written& written, const RowClass& row, uint64_t time_ms) {
     counts_.wrote(written.before, row.tag());
-    if (row.expiry_ms != 0) expires(written.entry->key(), row.expiry_ms, time_ms);
-    if (written.first) first_written(written.entry->key());
+    if (row.expiry_ms != 0) index_expiry(written.entry->key(), row.expiry_ms, time_ms);
+    if (written.first) queue_lookup(written.entry->key());
   }
   void removed(const Memtable::Written& written) {
     counts_.wrote(written.before, RowTag::kOther);
-    if (written.first) first_written(written.entry->key());
+    if (written.first) queue_lookup(written.entry->key());
   }
   // Records that a prefix deletion removed an unknown number of counted rows, so the tablet must be counted again.
   void removed_many() {
-    give_up_lookups();
-    arm(0);
+    abandon_lookups();
+    start_timer(0);
   }
   bool weighs() const { return has_weight_ != nullptr; }
   // Accounts for the size change of an operation, before it is applied to the mutable memtable `table`. Requires:
@@ -80,23 +80,23 @@ class TabletCensus {
     size_t left;      // How many of those lookups are still running.
     std::move_only_function<void(Result<RowSum>)> done;
   };
-  void expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
-  void first_written(std::string_view key);
+  void index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
+  void queue_lookup(std::string_view key);
   void weigh_prefix(Memtable& table, std::string_view prefix);
   bool awaits_lookup() const { return !first_.empty() || !prefixes_.empty(); }
-  void give_up_lookups();
-  void look_up(JobPriority priority);
-  void looked_up(const RowLookup& lookup);
-  void ask_for_scan();  // Requests a scan. It bypasses the store's queue if a count() call waits for it.
+  void abandon_lookups();
+  void start_lookup(JobPriority priority);
+  void on_lookup_done(const RowLookup& lookup);
+  void request_scan();  // Requests a scan. It bypasses the store's queue if a count() call waits for it.
   // These two return false if no scan is needed any more, or none is possible.
-  bool take_turn();
+  bool begin_queued_scan();
   bool begin_urgent_scan();
   // Only the one scan that ScanTurns has scheduled (`has_turn`) refills the expiry index, which bounds the memory of
   // refills.
   void scan(bool has_turn, bool is_urgent);
-  void scanned(RowScan& scan);
-  void arm(Duration delay);
-  void tend();
+  void on_scan_done(RowScan& scan);
+  void start_timer(Duration delay);
+  void run_pending_work();
 
   Tablet& tablet_;
   TabletReads& reads_;

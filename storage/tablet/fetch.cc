@@ -283,7 +283,7 @@ void TabletImpl::fetched(const std::shared_ptr<FetchJob>& job) {
     const RowPage& page = job->request.prefixes[i];
     FetchedPage& older = job->prefixes[i];
     if (cleared) older.clear();
-    if (auto rows = newer.lay_over(older, page, shows_all_rows(*job->view.version, page))) {
+    if (auto rows = newer.merge_with(older, page, shows_all_rows(*job->view.version, page))) {
       result.prefixes.push_back(std::move(*rows));
     } else if (!newer.exhausted()) {
       if (may_seal && older.is_mostly_deleted()) return fetch_anew(job, true);

@@ -70,7 +70,7 @@ void NewerRows::confirm(std::vector<Stretch> found, uint64_t steps_max) {
   }
 }
 
-std::optional<KeysAndValues> NewerRows::lay_over(FetchedPage& older, const RowPage& page, bool all_rows) {
+std::optional<KeysAndValues> NewerRows::merge_with(FetchedPage& older, const RowPage& page, bool all_rows) {
   std::vector<std::unique_ptr<TwoWayCursor>> children;
   std::vector<PrefixView> prefixes;
   for (const auto& table : memtables_) {

@@ -45,7 +45,7 @@ class NewerRows {
   void confirm(std::vector<Stretch> found, uint64_t steps_max);
   // Merges the memtables into `older`, and returns the current page. Returns nullopt if `older` has too few rows or the
   // limit of skipped rows is reached. `all_rows` is the result of shows_all_rows().
-  std::optional<KeysAndValues> lay_over(FetchedPage& older, const RowPage& page, bool all_rows);
+  std::optional<KeysAndValues> merge_with(FetchedPage& older, const RowPage& page, bool all_rows);
 
   bool exhausted() const { return passed_ >= passed_max_; }
   uint64_t passed() const { return passed_; }  // Returns how many deleted rows were skipped.

@@ -39,7 +39,7 @@ std::vector<const Sstable*> FilterKeeper::choose_at_start(std::span<const std::s
   for (size_t i = 0; i < runs.size(); ++i) bytes += holds[i] ? runs[i].filter_bytes : 0;
   if (bytes > store_.options().start_filter_bytes) {
     holds = choose_filters(runs, 0).holds;
-    look_soon();
+    schedule_rebalance();
   }
   std::vector<const Sstable*> tables;
   size_t next = 0;
@@ -54,17 +54,17 @@ std::vector<const Sstable*> FilterKeeper::choose_at_start(std::span<const std::s
 
 void FilterKeeper::tables_changed() {
   if (lacks_filters_ || all_bytes_ != 0 || store_.shared()->tables->index_bytes() > store_.options().index_bytes_max)
-    look_soon();
+    schedule_rebalance();
 }
 
-void FilterKeeper::look_soon() {
+void FilterKeeper::schedule_rebalance() {
   if (std::exchange(looks_soon_, true)) return;
   store_.env().loop->run_after(kFilterLookAfter, [this, alive = store_.alive()] {
-    if (!alive.expired()) look();
+    if (!alive.expired()) rebalance_filters();
   });
 }
 
-void FilterKeeper::look() {
+void FilterKeeper::rebalance_filters() {
   looks_soon_ = false;
   const std::vector<RangeId> ranges = store_.tablets();
   std::vector<std::shared_ptr<const Version>> versions;
@@ -108,14 +108,14 @@ void FilterKeeper::read(std::vector<Read> reads) {
         one.filter = one.table->read_filter();
         if (++next < reads->size()) return true;
         loop->post([this, reads = std::move(reads), alive]() mutable {
-          if (!alive.expired()) was_read(std::move(reads));
+          if (!alive.expired()) on_filters_read(std::move(reads));
         });
         return false;
       });
 }
 
 // If a table has moved to another tablet meanwhile, its filter is dropped here and requested again later.
-void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
+void FilterKeeper::on_filters_read(std::shared_ptr<std::vector<Read>> reads) {
   reading_ = false;
   std::set<RangeId> changed;
   std::vector<const Read*> damaged, failed;
@@ -133,15 +133,15 @@ void FilterKeeper::was_read(std::shared_ptr<std::vector<Read>> reads) {
   for (const Read* one : damaged) {
     if (TabletImpl* tablet = store_.find_impl(one->range)) tablet->report_corruption(one->filter.error());
   }
-  if (!failed.empty()) pause_after(failed);
+  if (!failed.empty()) back_off_after(failed);
   if (unread_.empty()) errors_.succeeded();
   store_.release_in_background({std::move(reads)});
-  look_soon();
+  schedule_rebalance();
 }
 
 // Retries failed filters with growing backoff, and reports one failure per pause. Other filters are still read
 // meanwhile.
-void FilterKeeper::pause_after(const std::vector<const Read*>& failed) {
+void FilterKeeper::back_off_after(const std::vector<const Read*>& failed) {
   const bool is_pausing = !unread_.empty();
   for (const Read* one : failed) unread_.insert(one->table->number());
   if (is_pausing) return;
@@ -150,7 +150,7 @@ void FilterKeeper::pause_after(const std::vector<const Read*>& failed) {
   env.loop->run_after(errors_.failed(error, env.clock->wall_ms()), [this, alive = store_.alive()] {
     if (alive.expired()) return;
     unread_.clear();
-    look_soon();
+    schedule_rebalance();
   });
   if (env.on_unread_filter) env.on_unread_filter(failed.front()->range, error);
 }

@@ -39,11 +39,11 @@ class FilterKeeper {
   };
   // Says for each run whether its filters belong into memory.
   std::vector<bool> choose(std::span<const RunMemory> runs);
-  void look_soon();
-  void look();
+  void schedule_rebalance();
+  void rebalance_filters();
   void read(std::vector<Read> reads);
-  void was_read(std::shared_ptr<std::vector<Read>> reads);
-  void pause_after(const std::vector<const Read*>& failed);
+  void on_filters_read(std::shared_ptr<std::vector<Read>> reads);
+  void back_off_after(const std::vector<const Read*>& failed);
 
   StoreImpl& store_;
   bool looks_soon_ = false, reading_ = false;

@@ -53,7 +53,7 @@ void Installations::cancel(const std::set<RangeId>& ranges) {
   }
 }
 
-bool Installations::concern(RangeId range) const {
+bool Installations::is_installing(RangeId range) const {
   return std::ranges::any_of(jobs_, [range](const auto& job) { return job->range() == range; });
 }
 

@@ -27,7 +27,7 @@ class Installations {
   void begin(std::shared_ptr<InstallJob> job, std::move_only_function<void(Result<void>)> done);
   Result<void> finish(InstallJob& job);  // Requires: the job has taken all its steps.
   void cancel(const std::set<RangeId>& ranges);
-  bool concern(RangeId range) const;
+  bool is_installing(RangeId range) const;
 
  private:
   StoreImpl& store_;

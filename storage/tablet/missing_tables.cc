@@ -19,7 +19,7 @@ class TableRewrite {
 
   // Returns true while work remains.
   bool step() {
-    const Result<bool> more = copy_ ? copy_on() : begin();
+    const Result<bool> more = copy_ ? copy_next_chunk() : begin();
     if (more) return *more;
     result_ = more.error();
     copy_.reset();
@@ -43,7 +43,7 @@ class TableRewrite {
     return true;
   }
 
-  Result<bool> copy_on() {
+  Result<bool> copy_next_chunk() {
     std::string bytes(std::min(kSliceBytes, table_->file_bytes() - copied_), '\0');
     CAIRN_TRY(const size_t got, original_->read_at(copied_, bytes));
     if (got != bytes.size()) return corrupt(table_->path(), "is truncated");
@@ -76,13 +76,13 @@ void MissingTables::look() {
         if (alive.expired()) return false;
         auto names = shared->fs->list(shared->sst_dir);
         loop->post([this, alive, names = names ? std::move(*names) : std::vector<std::string>()] {
-          if (!alive.expired()) compare(names);
+          if (!alive.expired()) find_missing(names);
         });
         return false;
       });
 }
 
-void MissingTables::compare(const std::vector<std::string>& names) {
+void MissingTables::find_missing(const std::vector<std::string>& names) {
   CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
   std::vector<uint64_t> listed;
@@ -109,13 +109,13 @@ void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table)
         if (alive.expired()) return false;
         if (job->step()) return true;
         loop->post([this, range, job, alive] {
-          if (!alive.expired()) rewritten(range, job->table(), job->result());
+          if (!alive.expired()) on_rewrite_done(range, job->table(), job->result());
         });
         return false;
       });
 }
 
-void MissingTables::rewritten(RangeId range, const Sstable& table, const Result<bool>& result) {
+void MissingTables::on_rewrite_done(RangeId range, const Sstable& table, const Result<bool>& result) {
   CAIRN_ASSERT(jobs_ > 0);
   --jobs_;
   TabletImpl* tablet = store_.find_impl(range);

@@ -19,7 +19,7 @@ Result<void> note_failure(OpenedTables& opened, Error error) {
 
 // Calls `work` once for each number below `count`, on this thread and in the background, and returns when all are done.
 // It waits only for calls that have begun, so it also ends if no background job runs meanwhile.
-void share_out(BackgroundExecutor& background, size_t count, std::function<void(size_t)> work) {
+void run_in_parallel(BackgroundExecutor& background, size_t count, std::function<void(size_t)> work) {
   constexpr size_t kHelpersMax = 16, kCallsOfHelper = 32;
   struct Shared {
     Shared(size_t calls, std::function<void(size_t)> call)
@@ -60,7 +60,7 @@ Result<std::vector<OpenedTables>> open_without_filters(const StoreShared& shared
     }
     ++number;
   }
-  share_out(background, openings.size(), [&](size_t number) {
+  run_in_parallel(background, openings.size(), [&](size_t number) {
     auto& [tablet, info, table] = openings[number];
     table =
         open_table(*shared.fs, sstable_path(shared.sst_dir, info->id), *info, shared.tables, FilterAtOpen::kLeftOnDisk);
@@ -95,8 +95,8 @@ Result<void> read_chosen_filters(std::vector<OpenedTables>& tablets, BackgroundE
       if (std::ranges::binary_search(chosen, table.get())) readings.push_back({&opened, table.get()});
     }
   }
-  share_out(background, readings.size(),
-            [&](size_t number) { readings[number].filter = readings[number].table->read_filter(); });
+  run_in_parallel(background, readings.size(),
+                  [&](size_t number) { readings[number].filter = readings[number].table->read_filter(); });
   for (auto& [tablet, table, filter] : readings) {
     if (filter) {
       table->set_filter(std::move(*filter));

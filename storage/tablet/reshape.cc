@@ -214,7 +214,7 @@ std::optional<Error> StoreImpl::unfit_to_reshape(const Reshape& what) const {
   for (const RangeId range : ranges_of(what)) {
     const auto named = "range " + std::to_string(range.value);
     if (reshaping_.contains(range)) return Error{ErrorCode::kUnavailable, named + " is being reshaped"};
-    if (installations_.concern(range)) {
+    if (installations_.is_installing(range)) {
       return Error{ErrorCode::kUnavailable, "a snapshot is being installed in " + named};
     }
   }

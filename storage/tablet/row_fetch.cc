@@ -85,7 +85,7 @@ void RowFetch::read(TabletReads& tablet, const Missing& missing) {
     held_.try_emplace({table, ordinal}, FetchedBlock{tablet.version(), tablet.life(), nullptr});
   if (held_.size() == held_before) return;  // Another read brings them.
   BlockReads& reads = tablet.store().block_reads();
-  const BlockReads::Way way = reads.way_to(*table, extent.stored, tablet.store().mutable_metrics(), for_page);
+  const BlockReads::ReadPlan way = reads.plan_read(*table, extent.stored, tablet.store().mutable_metrics(), for_page);
   if (!way.file) {
     for (uint32_t ordinal = extent.first; ordinal < extent.end; ++ordinal) read_again({table, ordinal});
     return;

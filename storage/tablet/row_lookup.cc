@@ -53,7 +53,7 @@ void RowLookup::look_up_batch() {
     const HashedKey wanted{sorted_[next_], hash64(sorted_[next_])};
     if (!look_in_memtables(wanted)) batch.push_back(wanted);
   }
-  if (expects_device && batch.size() > 1) announce_blocks(batch);
+  if (expects_device && batch.size() > 1) prefetch_blocks(batch);
   for (auto wanted = batch.begin(); wanted != batch.end() && !failed; ++wanted) look_in_tables(*wanted);
 }
 
@@ -69,7 +69,7 @@ bool RowLookup::look_in_memtables(const HashedKey& wanted) {
 }
 
 // A key needs a block of each run without filters, up to the first run whose filter lets it pass.
-void RowLookup::announce_blocks(const std::vector<HashedKey>& batch) const {
+void RowLookup::prefetch_blocks(const std::vector<HashedKey>& batch) const {
   const std::span<const Run> runs = below.version->runs_of(Family::kPlain);
   std::vector<BlockPlace> announced(runs.size());  // The last block of each run.
   for (const auto& [key, hash] : batch) {

@@ -65,7 +65,7 @@ class RowLookup {
 
   void look_up_batch();
   bool look_in_memtables(const HashedKey& wanted);  // False: no memtable knows the key.
-  void announce_blocks(const std::vector<HashedKey>& batch) const;
+  void prefetch_blocks(const std::vector<HashedKey>& batch) const;
   void look_in_tables(const HashedKey& wanted);
   void weigh_next_row();
 

@@ -12,7 +12,7 @@
 
 namespace cairn::storage {
 namespace {
-constexpr Duration kReclaimLookEvery = 250 * kMillisecond;
+constexpr Duration kReclaimCheckInterval = 250 * kMillisecond;
 constexpr Duration kReclaimPauseAfterFailure = 2 * kSecond;
 // A tablet is rewritten only if that frees more than 1/N of its bytes. The scarcer space is, the smaller the gain may
 // be.
@@ -82,7 +82,7 @@ StoreSpace::Needs StoreSpace::needs() const {
 }
 
 uint64_t StoreSpace::room_bytes() const {
-  if (news_) return news_->room_bytes;
+  if (status_) return status_->room_bytes;
   const auto free = store_.shared()->fs->free_bytes(store_.shared()->sst_dir);
   return free ? *free : UINT64_MAX;
 }
@@ -101,24 +101,26 @@ void StoreSpace::make_room_for_edit() const { (void)claim_owed(store_.env().clai
 
 void StoreSpace::hurry_deletions() const { store_.shared()->deleter->hurry(); }
 
-bool StoreSpace::follow(const News& news) {
+bool StoreSpace::on_disk_status(const DiskStatus& status) {
   const bool was_full = disk_is_full();
-  news_ = news;
-  if (news.full != was_full) {
-    illusions_.clear();
-    for (const auto& [range, tablet] : tablets_) news.full ? tablet->flush() : tablet->maybe_compact();
+  status_ = status;
+  if (status.full != was_full) {
+    estimate_errors_.clear();
+    for (const auto& [range, tablet] : tablets_) status.full ? tablet->flush() : tablet->maybe_compact();
   }
-  if (!news.full && news.room_bytes >= store_.options().compaction.space.reserve_bytes) return false;
+  if (!status.full && status.room_bytes >= store_.options().compaction.space.reserve_bytes) return false;
   hurry_deletions();
-  if (!reclaims_ && store_.env().clock->now() >= look_at_)
-    reclaim_best(news.overdrawn ? kGainShareIfOverdrawn : news.full ? kGainShareIfFull : kGainShareIfLow);
+  if (!reclaims_ && store_.env().clock->now() >= next_check_at_)
+    compact_most_reclaimable(status.overdrawn ? kGainShareIfOverdrawn
+                             : status.full    ? kGainShareIfFull
+                                              : kGainShareIfLow);
   return reclaims_;
 }
 
 // Returns by how much a full compaction would lower bytes_to_merge(). The node holds that space back, so lowering it
 // helps a full disk as much as deleting data. Many runs can be merged in groups, but splitting one large table is
 // possible only if it fits on the disk twice.
-uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
+uint64_t StoreSpace::avoidable_merge_bytes(const TabletImpl& tablet) const {
   if (!disk_is_full()) return 0;
   const CompactionOptions& options = store_.options().compaction;
   const uint64_t owed = bytes_to_merge(tablet, options);
@@ -130,16 +132,16 @@ uint64_t StoreSpace::avoidable_debt(const TabletImpl& tablet) const {
   return free && *free >= owed ? avoidable : 0;
 }
 
-void StoreSpace::reclaim_best(uint64_t share) {
+void StoreSpace::compact_most_reclaimable(uint64_t share) {
   CAIRN_ASSERT_MSG(!reclaims_, "one tablet at a time is compacted for room");
-  look_at_ = store_.env().clock->now() + kReclaimLookEvery;
+  next_check_at_ = store_.env().clock->now() + kReclaimCheckInterval;
   TabletImpl* best = nullptr;
   std::pair<bool, uint64_t> best_rank;
   for (const auto& [range, tablet] : tablets_) {
     if (tablet->version()->runs.empty() || tablet->unfreezable() || !tablet->writable()) continue;
-    const auto illusion = illusions_.find(range);
-    const uint64_t seen = reclaimable_bytes(*tablet) + avoidable_debt(*tablet);
-    const uint64_t gain = seen - std::min(seen, illusion == illusions_.end() ? 0 : illusion->second);
+    const auto estimate_error = estimate_errors_.find(range);
+    const uint64_t seen = reclaimable_bytes(*tablet) + avoidable_merge_bytes(*tablet);
+    const uint64_t gain = seen - std::min(seen, estimate_error == estimate_errors_.end() ? 0 : estimate_error->second);
     const std::pair rank(range != failed_, gain);
     const uint64_t least = disk_is_full() ? 0 : store_.options().memtable_bytes / kGainShareIfLow;
     if (gain <= std::max(least, tablet->table_bytes() / share) || (best != nullptr && rank <= best_rank)) continue;
@@ -149,23 +151,23 @@ void StoreSpace::reclaim_best(uint64_t share) {
   if (best == nullptr) return;
   reclaims_ = true;
   deletions_before_ = best->stats().deletions;
-  debt_before_ = avoidable_debt(*best);
+  merge_bytes_before_ = avoidable_merge_bytes(*best);
   best->compact([this, range = best->range(), alive = store_.alive()](const Result<void>& result) {
-    if (!alive.expired()) reclaimed(range, result.has_value());
+    if (!alive.expired()) on_compaction_done(range, result.has_value());
   });
 }
 
-void StoreSpace::reclaimed(RangeId range, bool succeeded) {
+void StoreSpace::on_compaction_done(RangeId range, bool succeeded) {
   CAIRN_ASSERT(reclaims_);
   reclaims_ = false;
   failed_ = succeeded ? std::nullopt : std::optional(range);
-  look_at_ = store_.env().clock->now() + (succeeded ? 0 : kReclaimPauseAfterFailure);
+  next_check_at_ = store_.env().clock->now() + (succeeded ? 0 : kReclaimPauseAfterFailure);
   // Whatever still looks reclaimable is an estimation error, except for rows deleted during the compaction.
   if (const TabletImpl* tablet = store_.find_impl(range); succeeded && tablet != nullptr) {
     const uint64_t left = reclaimable_bytes(*tablet);
     const uint64_t later = (tablet->stats().deletions - deletions_before_) * mean_row_bytes(*tablet->version());
-    const uint64_t debt = avoidable_debt(*tablet);
-    illusions_[range] = left - std::min(left, later) + (debt < debt_before_ ? 0 : debt);
+    const uint64_t debt = avoidable_merge_bytes(*tablet);
+    estimate_errors_[range] = left - std::min(left, later) + (debt < merge_bytes_before_ ? 0 : debt);
   }
   for (const auto& [id, other] : tablets_) other->maybe_compact();  // Start the compactions that waited for this one.
 }

@@ -27,7 +27,7 @@ class StoreSpace {
     uint64_t merge_bytes = 0;     // The temporary space for compacting the tablet that needs the most.
     uint64_t manifest_bytes = 0;  // The estimated size of a rewritten manifest.
   };
-  struct News {
+  struct DiskStatus {
     uint64_t room_bytes = 0;  // Compaction strategies treat this as the free disk space.
     bool full = false;
     bool overdrawn = false;  // See DiskAccount.
@@ -41,14 +41,14 @@ class StoreSpace {
   Needs needs() const;  // The result is cached until the set of SSTables changes.
   // Call this several times a second. While space is low, it fully compacts one tablet at a time, starting with the one
   // that frees the most. On a full disk, regular compactions pause. Returns whether such a full compaction is running.
-  bool follow(const News& news);
+  bool on_disk_status(const DiskStatus& status);
   // Deletes the files of a stale tablet, with one durable manifest edit. The tablet then serves nothing until a
   // snapshot is installed, and is empty after a restart. Fails with kUnavailable during a split, merge or snapshot
   // installation.
   Result<void> give_up(RangeId range, const std::string& why);
 
   // The store and its tablets call the remaining functions.
-  bool disk_is_full() const { return news_ && news_->full; }
+  bool disk_is_full() const { return status_ && status_->full; }
   bool reclaims() const { return reclaims_; }
   uint64_t room_bytes() const;  // Returns the space that the node last reported, or else the file system's free space.
   std::optional<TempBytes> claim_for(const CompactionPlan& plan, uint64_t bytes) const;
@@ -57,22 +57,22 @@ class StoreSpace {
   void tables_changed() { needs_.reset(); }
 
  private:
-  uint64_t avoidable_debt(const TabletImpl& tablet) const;
-  void reclaim_best(uint64_t share);
-  void reclaimed(RangeId range, bool succeeded);
+  uint64_t avoidable_merge_bytes(const TabletImpl& tablet) const;
+  void compact_most_reclaimable(uint64_t share);
+  void on_compaction_done(RangeId range, bool succeeded);
 
   StoreImpl& store_;
   const Tablets& tablets_;
   std::function<bool(RangeId)> is_changing_;
   mutable std::optional<Needs> needs_;
-  std::optional<News> news_;
+  std::optional<DiskStatus> status_;
   bool reclaims_ = false;
   // The tablet's deletion count and avoidable_merge_bytes() when its compaction began.
-  uint64_t deletions_before_ = 0, debt_before_ = 0;
-  Instant look_at_ = 0;
+  uint64_t deletions_before_ = 0, merge_bytes_before_ = 0;
+  Instant next_check_at_ = 0;
   // The bytes that each tablet still appeared able to free right after its compaction. They are subtracted from later
   // estimates, because a wrong estimate would otherwise compact the same tablet forever.
-  std::map<RangeId, uint64_t> illusions_;
+  std::map<RangeId, uint64_t> estimate_errors_;
   std::optional<RangeId> failed_;  // The last compaction of this tablet has failed, so any other one comes first.
 };
 

@@ -14,7 +14,7 @@ namespace {
 constexpr Duration kSweepLookEvery = 5 * kSecond;
 // A sweep must free 1/N of a memtable's size. A tablet that receives fewer bytes per period counts as idle.
 constexpr uint64_t kGainsPerMemtable = 64;
-constexpr uint64_t kDoubtedShare = 16;  // Sampling starts when 1/N of the SSTable bytes may be obsolete.
+constexpr uint64_t kMaybeObsoleteShare = 16;  // Sampling starts when 1/N of the SSTable bytes may be obsolete.
 constexpr size_t kNotedPrefixBytes = 16U << 10;
 constexpr uint32_t kSweepRounds = 3;
 constexpr uint64_t kAllDoubted = uint64_t{1} << 56;
@@ -35,7 +35,7 @@ uint64_t bytes_under(const Version& version, const std::string& prefix) {
 }
 }  // namespace
 
-uint64_t Sweeper::least_gain() const { return tablet_.store().options().memtable_bytes / kGainsPerMemtable; }
+uint64_t Sweeper::min_bytes_to_free() const { return tablet_.store().options().memtable_bytes / kGainsPerMemtable; }
 
 void Sweeper::begin() {
   chosen_.clear();
@@ -43,8 +43,8 @@ void Sweeper::begin() {
   const std::vector<Run>& runs = tablet_.version()->runs;
   const auto has_tombstones = [](const SstableInfo& info) { return info.tombstones > 0; };
   if (runs.empty() || (runs.size() == 1 && std::ranges::none_of(runs.front().infos, has_tombstones))) return;
-  doubted_ = doubted_by_prefixes_ = kAllDoubted;
-  arm();
+  maybe_obsolete_ = maybe_obsolete_by_prefixes_ = kAllDoubted;
+  start_timer();
 }
 
 void Sweeper::removed_prefix(std::string_view prefix) {
@@ -55,19 +55,19 @@ void Sweeper::removed_prefix(std::string_view prefix) {
 void Sweeper::passed(uint64_t deleted_rows) {
   if (deleted_rows < kPassedMin) return;
   recent_.passed += deleted_rows;
-  arm();
+  start_timer();
 }
 
-void Sweeper::arm() {
+void Sweeper::start_timer() {
   if ((tablet_.version()->runs.empty() && recent_.passed == 0) || std::exchange(armed_, true)) return;
   tablet_.store().env().loop->run_after(kSweepLookEvery, [weak = std::weak_ptr(self_)] {
-    if (const auto self = weak.lock()) (*self)->look();
+    if (const auto self = weak.lock()) (*self)->on_timer();
   });
 }
 
 // Estimates the bytes that recent activity has made obsolete. A write counts as its own size plus an average row, and a
 // deletion as one more block.
-void Sweeper::add_doubts(const Recent& recent) {
+void Sweeper::estimate_obsolete_bytes(const Recent& recent) {
   const Version& version = *tablet_.version();
   uint64_t row_bytes = 0;
   for (const Run& run : version.runs) {
@@ -77,22 +77,23 @@ void Sweeper::add_doubts(const Recent& recent) {
   uint64_t under = recent.prefix_bytes > kNotedPrefixBytes ? memtable_bytes : 0;
   for (const std::string& prefix : recent.prefixes) under += bytes_under(version, prefix);
   // Rows under a deleted prefix may also be in a memtable that is being flushed.
-  if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) doubted_ += memtable_bytes;
-  doubted_by_prefixes_ += under;
-  doubted_ += under + recent.bytes + recent.rows * row_bytes + recent.deletions * tablet_.store().options().block_bytes;
+  if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) maybe_obsolete_ += memtable_bytes;
+  maybe_obsolete_by_prefixes_ += under;
+  maybe_obsolete_ +=
+      under + recent.bytes + recent.rows * row_bytes + recent.deletions * tablet_.store().options().block_bytes;
   passed_ += recent.passed;
 }
 
-void Sweeper::look() {
+void Sweeper::on_timer() {
   CAIRN_ASSERT_MSG(armed_, "one timer runs at a time");
   armed_ = false;
   const Recent recent = std::exchange(recent_, {});
   if (tablet_.unfit()) return;
-  add_doubts(recent);
+  estimate_obsolete_bytes(recent);
   if (sampling_ || !chosen_.empty()) return;  // The timer restarts when the sampling or the sweeps end.
   const TabletStoreOptions& options = tablet_.store().options();
   const ReadView view = tablet_.view();
-  const bool busy = recent.bytes > least_gain();
+  const bool busy = recent.bytes > min_bytes_to_free();
   // A flush is worthwhile once reads have skipped enough deleted rows: a fraction of the memtable's rows if the tablet
   // is idle, or a multiple under writes.
   const double price = busy ? options.compaction.reads.price : 1 / options.compaction.reads.price;
@@ -101,23 +102,23 @@ void Sweeper::look() {
                          static_cast<double>(passed) >= price * static_cast<double>(view.memtables.front()->rows());
   if (for_reads && view.memtables.front()->deletions() > 0) tablet_.flush();
   const uint64_t bytes = tablet_.table_bytes();
-  const uint64_t enough = std::clamp(bytes / kDoubtedShare, least_gain(), options.memtable_bytes);
+  const uint64_t enough = std::clamp(bytes / kMaybeObsoleteShare, min_bytes_to_free(), options.memtable_bytes);
   const bool flushing = tablet_.view().memtables.size() > 1;
-  if (for_reads || (!busy && doubted_ >= enough && (flushing || bytes >= least_gain()))) {
+  if (for_reads || (!busy && maybe_obsolete_ >= enough && (flushing || bytes >= min_bytes_to_free()))) {
     rounds_left_ = kSweepRounds;
-    gain_min_ = for_reads ? 0 : least_gain();
-    passed_ = doubted_ = doubted_by_prefixes_ = 0;
+    gain_min_ = for_reads ? 0 : min_bytes_to_free();
+    passed_ = maybe_obsolete_ = maybe_obsolete_by_prefixes_ = 0;
   }
   if (rounds_left_ > 0 && (!busy || for_reads)) {
     if (flushing && !busy) return;  // The timer restarts when the flush ends.
     --rounds_left_;
     return sample(false, gain_min_);
   }
-  if (busy && doubted_by_prefixes_ >= options.memtable_bytes) {
-    doubted_by_prefixes_ = 0;
+  if (busy && maybe_obsolete_by_prefixes_ >= options.memtable_bytes) {
+    maybe_obsolete_by_prefixes_ = 0;
     return sample(true, options.memtable_bytes);
   }
-  if (busy) arm();
+  if (busy) start_timer();
 }
 
 void Sweeper::sample(bool busy, uint64_t gain_min) {
@@ -133,8 +134,8 @@ void Sweeper::sample(bool busy, uint64_t gain_min) {
       const auto self = weak.lock();
       if (!self) return;
       (*self)->sampling_ = false;
-      if ((*self)->tablet_.life() == life) (*self)->sampled(*job, busy, gain_min);
-      if ((*self)->chosen_.empty()) (*self)->arm();
+      if ((*self)->tablet_.life() == life) (*self)->on_samples_done(*job, busy, gain_min);
+      if ((*self)->chosen_.empty()) (*self)->start_timer();
     });
     return slice;
   };
@@ -142,7 +143,7 @@ void Sweeper::sample(bool busy, uint64_t gain_min) {
 }
 
 // Applies the memtables to the sample. Returns true if they make a row obsolete that no SSTable does.
-bool Sweeper::judge_by_memtables(TableSample& sample) const {
+bool Sweeper::apply_memtables(TableSample& sample) const {
   const ReadView view = tablet_.view();
   bool hides = false;
   for (TableSample::Drawn& row : sample.rows) {
@@ -160,13 +161,13 @@ bool Sweeper::judge_by_memtables(TableSample& sample) const {
   return hides;
 }
 
-void Sweeper::sampled(SampleJob& job, bool busy, uint64_t gain_min) {
+void Sweeper::on_samples_done(SampleJob& job, bool busy, uint64_t gain_min) {
   CAIRN_ASSERT_MSG(chosen_.empty(), "tables were chosen while samples were drawn");
   if (tablet_.unfit()) return;
   if (job.error) return tablet_.report_corruption(*job.error);
   bool needs_flush = false;
   for (TableSample& sample : job.samples) {
-    const bool by_memtables = judge_by_memtables(sample);
+    const bool by_memtables = apply_memtables(sample);
     if (!is_worth_a_sweep(sample, busy, tablet_.store().options().compaction.space)) continue;
     const uint64_t gone = sample.bytes_from(RowFate::kOverwritten);
     chosen_.push_back({sample.table, sample.bytes - gone, gone});
@@ -191,7 +192,7 @@ std::optional<CompactionPlan> Sweeper::pick(const LsmView& view) {
   for (; !chosen_.empty(); chosen_.pop_back()) {
     if (auto plan = plan_sweep(view, chosen_.back().table, chosen_.back().bytes_left)) return plan;
   }
-  arm();
+  start_timer();
   return std::nullopt;
 }
 

@@ -31,7 +31,7 @@ class Sweeper {
   void wrote(uint64_t rows, uint64_t bytes) {
     recent_.rows += rows;
     recent_.bytes += bytes;
-    if (!armed_) arm();
+    if (!armed_) start_timer();
   }
   void removed() {
     ++recent_.deletions;
@@ -40,7 +40,7 @@ class Sweeper {
   // Returns the number of point deletions since the tablet was opened.
   uint64_t deletions() const { return deletions_; }
   void removed_prefix(std::string_view prefix);
-  void flushed() { arm(); }
+  void flushed() { start_timer(); }
   void passed(uint64_t deleted_rows);  // Records that a read had to skip deleted rows.
 
   std::optional<CompactionPlan> pick(const LsmView& view);
@@ -56,18 +56,18 @@ class Sweeper {
     uint64_t table = 0, bytes_left = 0, bytes_gone = 0;
   };
 
-  void arm();
-  void look();
-  void add_doubts(const Recent& recent);
+  void start_timer();
+  void on_timer();
+  void estimate_obsolete_bytes(const Recent& recent);
   void sample(bool busy, uint64_t gain_min);
-  void sampled(SampleJob& job, bool busy, uint64_t gain_min);
-  bool judge_by_memtables(TableSample& sample) const;
-  uint64_t least_gain() const;
+  void on_samples_done(SampleJob& job, bool busy, uint64_t gain_min);
+  bool apply_memtables(TableSample& sample) const;
+  uint64_t min_bytes_to_free() const;
 
   TabletImpl& tablet_;
   Recent recent_;  // The activity since the timer last fired.
   // The SSTable bytes that may have become obsolete since the last sampling, and the part caused by prefix deletions.
-  uint64_t doubted_ = 0, doubted_by_prefixes_ = 0;
+  uint64_t maybe_obsolete_ = 0, maybe_obsolete_by_prefixes_ = 0;
   uint64_t deletions_ = 0;
   uint64_t passed_ = 0;       // The deleted rows that reads have skipped since the last sampling.
   uint64_t gain_min_ = 0;     // The bytes that a remaining sampling round must be able to free.

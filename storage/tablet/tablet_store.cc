@@ -62,7 +62,7 @@ StoreImpl::StoreImpl(Environment env, TabletStoreOptions options)
                metrics_.io_wait_ns.add_owned(wait);
              }}),
       space_(*this, tablets_,
-             [this](RangeId range) { return reshaping_.contains(range) || installations_.concern(range); }),
+             [this](RangeId range) { return reshaping_.contains(range) || installations_.is_installing(range); }),
       scrubber_(*this, options.scrub_bytes_per_second) {
   shared_->tables->set_files_max(options.open_tables_max);
   for (const StrategyKind kind : kStrategyKinds) {

@@ -55,7 +55,7 @@ void EmptyStretches::forget() {
   ++epoch_;
 }
 
-void EmptyStretches::cut_at(std::string_view key) {
+void EmptyStretches::split_at(std::string_view key) {
   if (++unused_writes_ > kUnusedWritesMin + kWritesPerRow * rows_) return forget();
   auto at = by_begin_.upper_bound(key);
   if (at == by_begin_.begin() || key >= (--at)->second.end) return;
@@ -102,7 +102,7 @@ void StretchFinder::begin(bool back) {
   looked_ahead_ = false;
 }
 
-const Stretch* StretchFinder::look_at(std::string_view key, bool deleted) {
+const Stretch* StretchFinder::visit_key(std::string_view key, bool deleted) {
   const Stretch* known = deleted || asks_always_ ? known_at(key) : nullptr;
   if (deleted) ++passed_;
   // A scan without the newest memtable reports only keys that it has visited, because the caller must verify them

@@ -32,7 +32,7 @@ class EmptyStretches {
 
   void add(Stretch stretch);
   void written(std::string_view key) {
-    if (!by_begin_.empty()) cut_at(key);
+    if (!by_begin_.empty()) split_at(key);
   }
   // Drops all stretches, after rows were added without written(). It starts a new epoch, which invalidates what running
   // scans find.
@@ -46,7 +46,7 @@ class EmptyStretches {
   };
   using Entries = std::map<std::string, Entry, std::less<>>;
 
-  void cut_at(std::string_view key);
+  void split_at(std::string_view key);
   void insert(std::string begin, Entry entry);
   Entries::iterator erase(Entries::iterator at);
   void shrink();
@@ -73,7 +73,7 @@ class StretchFinder {
   void begin(bool back);  // Call this after every seek.
   // Reports the scan's next key. Returns a stretch that the scan should skip, or null.
   const Stretch* meet(std::string_view key, bool deleted) {
-    return deleted || present_.rows > 0 || asks_always_ ? look_at(key, deleted) : nullptr;
+    return deleted || present_.rows > 0 || asks_always_ ? visit_key(key, deleted) : nullptr;
   }
 
   uint64_t passed() const { return passed_; }
@@ -81,7 +81,7 @@ class StretchFinder {
   std::vector<Stretch> take_found();
 
  private:
-  const Stretch* look_at(std::string_view key, bool deleted);
+  const Stretch* visit_key(std::string_view key, bool deleted);
   const Stretch* known_at(std::string_view key);
   void extend(std::string_view key);
   void close();

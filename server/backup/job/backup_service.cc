@@ -55,7 +55,7 @@ FlushGuard& BackupService::flush_guard() const { return node_.router.flush_guard
 BackupService::BackupService(NodeParts node) : node_(std::move(node)) {
   node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
     others();
-    follow();
+    reload_catalog();
   };
 }
 
@@ -137,7 +137,7 @@ void BackupService::save(bool waits, ReplyDone done) {
   begin({}, [this, waits, done = std::move(done)](const Result<uint64_t>& serial) {
     if (serial && waits) {
       savers_.emplace(*serial, done);
-      return look();
+      return poll_job();
     }
     if (serial) return done("+Background saving started\r\n");
     const bool saves = serial.error().code == ErrorCode::kInUse && catalog_.job &&
@@ -146,7 +146,7 @@ void BackupService::save(bool waits, ReplyDone done) {
   });
 }
 
-void BackupService::follow() {
+void BackupService::reload_catalog() {
   const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(ClusterWideValues::Name::kBackups));
   if (row.bytes.empty() || row.hash == catalog_hash_) return;
   // On the first call, delete the scratch files that a killed process may have left.
@@ -160,10 +160,10 @@ void BackupService::follow() {
   catalog_ = BackupCatalog::decode(row.bytes);
   if (const BackupCatalog::Ended* ended = catalog_.find_ended(ran))
     log_line(ended->good ? LogLevel::kInfo : LogLevel::kWarn, fmt::format("job backup-{}: {}", ran, ended->text));
-  node_.loop.post([this] { look(); });
+  node_.loop.post([this] { poll_job(); });
 }
 
-void BackupService::look() {
+void BackupService::poll_job() {
   node_.loop.cancel(std::exchange(timer_, 0));
   while (!savers_.empty() && catalog_.has_ended(savers_.begin()->first)) {
     const auto saver = savers_.extract(savers_.begin());
@@ -174,15 +174,15 @@ void BackupService::look() {
                                     : out.error("ERR " + (ended != nullptr ? ended->text : "its end is not known"));
     saver.mapped()(reply);
   }
-  go_on();
-  if (node_.leads()) lead();
+  advance_local_task();
+  if (node_.leads()) coordinate_job();
   const bool scheduled =
       std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_ms() != 0; });
   if (timer_ == 0 && (catalog_.job || backup_task_ || scheduled))
-    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook, [this] { look(); });
+    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook, [this] { poll_job(); });
 }
 
-void BackupService::lead() {
+void BackupService::coordinate_job() {
   const Instant now = node_.clock.now();
   const uint64_t cut = catalog_.job && catalog_.job->stage != BackupJob::Stage::kFinish ? catalog_.job->cut : 0;
   if (const uint64_t before = std::exchange(kept_cut_, cut); before != cut && before != 0) node_.cuts.release(before);
@@ -219,7 +219,7 @@ void BackupService::lead() {
 }
 
 // A step begins only when all nodes know how the last one has ended, or have lost their leases.
-void BackupService::go_on() {
+void BackupService::advance_local_task() {
   if (backup_task_ == nullptr) {
     if (writing_ || !catalog_.job || node_.shared.currency() != ClusterWideValues::Currency::kCurrent) return;
     if (!catalog_.job->is_shared()) return node_.leads() ? start(0) : void();
@@ -239,7 +239,7 @@ void BackupService::go_on() {
   if (outcome_ && backup_task.called_off) {
     backup_task_.reset();
     outcome_ = nullptr;
-    go_on();
+    advance_local_task();
   } else if (outcome_) {
     write(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
   } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
@@ -267,7 +267,7 @@ void BackupService::start(size_t share) {
   threads().submit(JobPriority::kLow, [this, backup_task = backup_task_.get(), self = node_.admin.identity().node] {
     node_.loop.post([this, outcome = run_step(*backup_task, uploader_, self)] {
       outcome_ = outcome;
-      look();
+      poll_job();
     });
     return false;
   });
@@ -284,7 +284,7 @@ void BackupService::write(const BackupJob& at, std::optional<size_t> share, Cata
     writing_ = false;
     if (!done) return;
     written();
-    node_.loop.post([this] { look(); });
+    node_.loop.post([this] { poll_job(); });
   });
 }
 

@@ -41,10 +41,10 @@ class BackupService final : public SaveCommands {
  private:
   BackgroundPool& threads();
   void change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
-  void follow();
-  void look();
-  void lead();
-  void go_on();
+  void reload_catalog();
+  void poll_job();
+  void coordinate_job();
+  void advance_local_task();
   void start(size_t share);
   void write(
       const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written = [] {});

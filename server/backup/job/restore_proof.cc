@@ -14,7 +14,7 @@ struct Proof {
 
 // The fence cannot keep the clock from deleting the expiring keys of a convergent keyspace, or the series of a keyspace
 // with a retention.
-void drop_perishable(Census& census, const CutPart& part, const Directory& directory) {
+void exclude_expiring_keys(Census& census, const CutPart& part, const Directory& directory) {
   const uint64_t first = part.range.number, end = first + (has_databases(part.range) ? kDatabases : 1);
   for (uint64_t database = first; database < end; ++database) {
     if (part.convergent()) census.tallies.erase({database, Census::KeyClass::kExpiring});
@@ -45,8 +45,8 @@ Result<Proof> compare_with_cut(const BackupTask& backup_task, uint64_t now_ms) {
   for (const uint64_t database : restored.fenced) fenced[database] = database;
   Census found = counted.renumbered(fenced), expected = restored.census;
   for (const CutPart& part : cut.parts) {
-    drop_perishable(found, part, directory);
-    drop_perishable(expected, part, directory);
+    exclude_expiring_keys(found, part, directory);
+    exclude_expiring_keys(expected, part, directory);
   }
   return Proof{found.difference_from(expected), std::ranges::any_of(cut.parts, &CutPart::convergent)};
 }

@@ -42,7 +42,7 @@ Error objection(fmt::format_string<Args...> format, Args&&... args) {
 
 // Keeps a leader that was paused from changing the system range after its job has ended. Requires: the directory is
 // current.
-bool is_waited_for(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
+bool is_current_job(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
 
 // Explains why an object of the backup `id` is missing. If the store lists other backups but not this one, it was
@@ -146,11 +146,11 @@ class Restoration {
 
   // Whether the restore may remove conflicting keyspaces and keys. An older planner would refuse that while they are
   // fenced.
-  bool may_clear_way() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
+  bool may_remove_conflicts() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
   bool is_admitted() const { return backup_task_.job.restored.admitted; }
   uint64_t own_fence() const { return import_number(backup_task_.job.fence().import); }
   std::optional<KeyspaceId> stand_in(KeyspaceId saved) const {
-    return may_clear_way() ? stand_in_for(saved_, saved, live_) : std::nullopt;
+    return may_remove_conflicts() ? stand_in_for(saved_, saved, live_) : std::nullopt;
   }
 
   // Whether the saved keyspace will replace one that occupies its place. Without --replace, that one must hold nothing
@@ -251,14 +251,14 @@ class Restoration {
       node.admin.find_key_with_prefix(from, prefix, done);
     }));
     if (!key) return {};
-    return Error{
-        ErrorCode::kInUse,
-        fmt::format("the keyspace {} holds keys with the prefix {} of {}, such as {}. {}, or restore with "
-                    "--keyspace and --as",
-                    is_default(from) ? "default" : live_.keyspace(from).name, sharding::quoted(prefix), name_of(saved),
-                    sharding::quoted(*key), may_clear_way() && !order_.replace ? "Give --replace" : "Delete them")};
+    return Error{ErrorCode::kInUse,
+                 fmt::format("the keyspace {} holds keys with the prefix {} of {}, such as {}. {}, or restore with "
+                             "--keyspace and --as",
+                             is_default(from) ? "default" : live_.keyspace(from).name, sharding::quoted(prefix),
+                             name_of(saved), sharding::quoted(*key),
+                             may_remove_conflicts() && !order_.replace ? "Give --replace" : "Delete them")};
   }
-  bool removes_strays() const { return may_clear_way() && backup_task_.job.must_save_first(); }
+  bool removes_strays() const { return may_remove_conflicts() && backup_task_.job.must_save_first(); }
 
   Result<void> check_grant(const Request& request) const {
     const auto change = backup_task_.on_loop<DirectoryChange>(
@@ -396,11 +396,11 @@ class Restoration {
 
   // Repeats a request until the cluster's metadata shows its effect, because replies can be lost.
   using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
-  Result<void> bring_about(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
+  Result<void> request_until_visible(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
       const auto ask_in_time = [ask, job = backup_task_.job](const NodeParts& node, auto done) {
         const bool may_ask =
-            node.shared.currency() == ClusterWideValues::Currency::kCurrent && is_waited_for(node, job);
+            node.shared.currency() == ClusterWideValues::Currency::kCurrent && is_current_job(node, job);
         may_ask ? ask(node, done) : done(error_reply(kJobInDoubt));
       };
       CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
@@ -418,7 +418,7 @@ class Restoration {
   }
 
   // Returns the settings of the saved `default` that are valid for the cluster's `default`.
-  KeyspaceRecord saved_choices_of_default() const {
+  KeyspaceRecord saved_default_settings() const {
     KeyspaceRecord record = saved_.keyspace();
     if (live_.whole()) {
       record.rebalancing.reset();
@@ -429,10 +429,10 @@ class Restoration {
 
   // A replaced keyspace keeps its current settings. An old size limit or retention could delete keys that are not
   // backed up yet, and may be the very mistake being undone.
-  Result<void> choose_for_default() {
+  Result<void> restore_default_settings() {
     if (order_.replace || live_.keyspace() != KeyspaceRecord()) return {};
-    const KeyspaceRecord record = saved_choices_of_default();
-    return bring_about(
+    const KeyspaceRecord record = saved_default_settings();
+    return request_until_visible(
         "the keyspace default", [&] { return live_.keyspace() == record; },
         [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
   }
@@ -463,7 +463,7 @@ class Restoration {
         if (rule.prefix.empty() && std::exchange(was_asked, true)) is_free = check_prefix_free(wanted, taker);
         return rule.active() || (!is_free && is_free.error().code == ErrorCode::kInUse);
       };
-      if (!waits) CAIRN_TRY_VOID(bring_about(what, is_settled, asking(request)));
+      if (!waits) CAIRN_TRY_VOID(request_until_visible(what, is_settled, asking(request)));
       if (!waits && live_rule(saved, prefix).active()) continue;
       if (!waits && !removes_strays()) return is_free;
       waits = true;
@@ -480,7 +480,7 @@ class Restoration {
     if (is_admitted() && !displaces && stand_in(saved))
       return objection("a client has just written to database {}. Give --replace", saved_.keyspace(saved).number);
     if (displaces) record.number = saved_.keyspace(saved).number;
-    const Result<void> made = bring_about(
+    const Result<void> made = request_until_visible(
         "the keyspace " + record.name, [&] { return live_.keyspace_named(record.name).has_value(); },
         asking(
             {.kind = Request::Kind::kCreateKeyspace, .serial = displaces ? own_fence() : 0, .text = record.encode()}));
@@ -492,7 +492,7 @@ class Restoration {
   // keyspaces that may hold conflicting keys.
   Result<CatalogEdit> make_keyspaces() {
     for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
-    if (is_whole_backup()) CAIRN_TRY_VOID(choose_for_default());
+    if (is_whole_backup()) CAIRN_TRY_VOID(restore_default_settings());
     CAIRN_TRY_VOID(make_rules());
     std::set<uint64_t> fenced;
     bool has_stand_ins = false;
@@ -583,7 +583,7 @@ class Restoration {
     CAIRN_TRY(const KeyspaceId id, live_id(saved));
     const std::string what = "the index " + sharding::quoted(definition.name);
     const auto found = [&] { return live_.indexes(id).record.find(definition.name); };
-    CAIRN_TRY_VOID(bring_about(
+    CAIRN_TRY_VOID(request_until_visible(
         what, [&] { return found() != nullptr; },
         asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = definition.encode()})));
     while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
@@ -604,7 +604,7 @@ class Restoration {
       return present != nullptr && !present->failure.empty() ? present->definition.id : 0;
     };
     if (failed_id() == 0) return made;
-    CAIRN_TRY_VOID(bring_about(
+    CAIRN_TRY_VOID(request_until_visible(
         "the drop of the index " + sharding::quoted(index.definition.name), [&] { return failed_id() == 0; },
         asking({.kind = Request::Kind::kDropIndex, .slot = id.value, .serial = failed_id()})));
     remarks += "; an unfinished FT.ALTER is undone: " + made.error().message;
@@ -618,7 +618,7 @@ class Restoration {
       return holder != nullptr && holder->definition.name == index;
     };
     const std::array<std::string_view, 3> words{"FT.ALIASADD", alias, index};
-    return bring_about("the alias " + sharding::quoted(alias), is_there, asking(index_change(id, words)));
+    return request_until_visible("the alias " + sharding::quoted(alias), is_there, asking(index_change(id, words)));
   }
 
   const std::string& saved_row(ClusterWideValues::Name name) const {
@@ -636,10 +636,10 @@ class Restoration {
     }
   }
   // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
-  Ask changing(ClusterWideValues::Name name, const ClusterWideValues::Change& change) const {
+  Ask guarded_change(ClusterWideValues::Name name, const ClusterWideValues::Change& change) const {
     return [name, change, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, change, job](std::string_view present) {
-        return is_waited_for(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+        return is_current_job(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
       node.shared.change(name, in_time, [done](std::string_view reply) { done(std::string(reply)); });
     };
@@ -657,19 +657,20 @@ class Restoration {
       return next;
     };
     if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
-    return change_row("the functions", changing(ClusterWideValues::Name::kLibraries, add));
+    return change_row("the functions", guarded_change(ClusterWideValues::Name::kLibraries, add));
   }
 
   Result<void> set_event_classes() {
     const std::string& saved = saved_row(ClusterWideValues::Name::kEventClasses);
     const auto set = [saved](std::string_view /*row*/) { return Result<std::string>(saved); };
-    return saved.empty() ? Result<void>()
-                         : change_row("notify-keyspace-events", changing(ClusterWideValues::Name::kEventClasses, set));
+    return saved.empty()
+               ? Result<void>()
+               : change_row("notify-keyspace-events", guarded_change(ClusterWideValues::Name::kEventClasses, set));
   }
 
   // Returns the saved database numbers that mean something else in this cluster. A restored ACL rule `db=` must not
   // grant access to those.
-  std::vector<uint32_t> numbers_of_others() const {
+  std::vector<uint32_t> reassigned_database_numbers() const {
     std::vector<uint32_t> numbers;
     for (const auto& [id, record] : saved_.keyspaces()) {
       if (record.number == 0) continue;
@@ -681,7 +682,7 @@ class Restoration {
 
   Result<void> make_users() {
     const auto edit = [users = acl::UserTable::decode(saved_row(ClusterWideValues::Name::kUsers)),
-                       foreign = numbers_of_others()](acl::UserTable& table) {
+                       foreign = reassigned_database_numbers()](acl::UserTable& table) {
       for (const auto& [name, saved] : users.users()) {
         acl::User user = *saved;
         for (acl::Selector& selector : user.selectors) {
@@ -694,14 +695,14 @@ class Restoration {
     };
     return change_row("the users", [edit, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, edit, job](acl::UserTable& table) {
-        return is_waited_for(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+        return is_current_job(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
       node.admin.users().store->edit(in_time, [done](std::string_view reply) { done(std::string(reply)); });
     });
   }
 
   // Clients that select the old number would not find the keys, so the result says it.
-  std::string remark_on_number(KeyspaceId saved) const {
+  std::string changed_number_warning(KeyspaceId saved) const {
     const auto live = live_.keyspace_named(name_of(saved));
     const uint32_t number = saved_.keyspace(saved).number;
     if (!order_.as.empty() || !live || live_.keyspace(*live).number == number) return {};
@@ -722,14 +723,14 @@ class Restoration {
     if (is_whole_backup()) {
       note(load_libraries());
       note(set_event_classes());
-      if (live_.keyspace() != saved_choices_of_default())
+      if (live_.keyspace() != saved_default_settings())
         remarks += "; default keeps its choices, and the backup has others";
     }
     if (order_.users && (saved_row(ClusterWideValues::Name::kUsers).empty() || note(make_users())))
       remarks += "; and the users";
     for (const auto& [id, name] : names_) {
       names.push_back(name);
-      remarks += remark_on_number(id);
+      remarks += changed_number_warning(id);
       for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
         if (index.failure.empty()) {
           note(make_index_or_predecessor(id, index, remarks));

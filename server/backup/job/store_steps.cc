@@ -21,7 +21,8 @@ std::string share_name(const BackupJob& job, size_t share) { return fmt::format(
 
 // Records the store's newest backup in the catalog. One that `latest` skips (`is_skipped`) must not postpone the
 // schedule or hide an overdue backup, so its time counts only if the store has no other.
-CatalogEdit with_newest(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census, bool is_skipped) {
+CatalogEdit with_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
+                               bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
     if (!is_skipped || catalog.stores[name].good_ms == 0) catalog.stores[name].good_ms = good_ms;
@@ -74,8 +75,8 @@ Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& up
 }
 
 // Without `sends` it only counts the bytes that the store lacks.
-Result<std::vector<SavedRange>> go_through_share(BackupTask& backup_task, const Store& store, const Manifest& begun,
-                                                 BackupUploader& uploader, bool sends) {
+Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task, const Store& store,
+                                                        const Manifest& begun, BackupUploader& uploader, bool sends) {
   const Cut& cut = begun.cut;
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
@@ -127,7 +128,7 @@ Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) 
   if (!own) return unshared(own.error());
   const bool sends = backup_task.job.stage == Stage::kCopy;
   uploader.forget_deleted_files();
-  CAIRN_TRY(own->ranges, go_through_share(backup_task, *store, *own, uploader, sends));
+  CAIRN_TRY(own->ranges, process_assigned_ranges(backup_task, *store, *own, uploader, sends));
   if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(backup_task.job, backup_task.share)));
   return end_of_share(backup_task);
 }
@@ -182,7 +183,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
     known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
     end(catalog);
   };
-  return with_newest(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
+  return with_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
 }
 
 }  // namespace
@@ -213,7 +214,7 @@ Result<CatalogEdit> delete_step(BackupTask& backup_task) {
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
   const auto rank = [](const Summary& one) { return std::pair(one.wall_ms != 0 && !one.is_skipped(), one.wall_ms); };
   const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, rank);
-  return with_newest(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
+  return with_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
 }
 
 Result<CatalogEdit> verify_step(BackupTask& backup_task) {

@@ -19,7 +19,7 @@ constexpr size_t kHintedBytesMax = 256;  // of a key and of a member: a longer o
 
 bool RowPrefetcher::reads_ahead() const {
   if (ahead_ == nullptr && !ranges_.all().empty()) ahead_ = storage::BlockReadAhead::of(ranges_.store());
-  return ahead_ != nullptr && ahead_->pays();
+  return ahead_ != nullptr && ahead_->is_worthwhile();
 }
 
 void RowPrefetcher::read_ahead(KeyPlace place, std::string_view key, bool on_followers) {

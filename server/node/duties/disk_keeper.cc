@@ -228,7 +228,7 @@ void DiskKeeper::tell_storage() {
                full ? "the disk is full: writes that add data are refused, and the node frees what space it can"
                     : "there is space on the disk again: writes resume");
   }
-  reclaims_ = data_plane_.store().space()->follow({account_.room(), full, account_.overdrawn()});
+  reclaims_ = data_plane_.store().space()->on_disk_status({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
   note_fullness();
 }

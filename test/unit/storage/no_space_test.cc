@@ -112,7 +112,7 @@ TEST_CASE("on a full disk the tables whose debt counts as avoidable are cut up")
   REQUIRE(f.tablet()->stats().runs == 1);
   StoreSpace& space = *f.store->space();
   CHECK((space.needs().merge_bytes > 4 * kLimit) == (halves_of_limit > 6));
-  space.follow({.full = true});
+  space.on_disk_status({.full = true});
   do f.machine.settle();
   while (space.reclaims() && f.machine.loop.fire_timer());
   CHECK(space.needs().merge_bytes <= 4 * kLimit);
