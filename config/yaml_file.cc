@@ -17,7 +17,7 @@ constexpr const char* kNeedsQuotes = ", which means something in YAML: put the v
 
 std::string in_quotes(std::string_view name) { return "`" + visible(name) + "`"; }
 
-// What is wrong with a line that the parser stumbled over, or that misled it. Empty: nothing that we know.
+// Describes a common YAML mistake in the line, or returns an empty string if it recognizes none.
 std::string mistake_in(const std::string& line) {
   const size_t begin = line.find_first_not_of(" \t");
   if (begin == std::string::npos || line[begin] == '#') return "";
@@ -38,7 +38,7 @@ std::string mistake_in(const std::string& line) {
 
 // Where the content of a document begins.
 struct Document final : YAML::EventHandler {
-  int line = -1;  // it is empty
+  int line = -1;  // Stays -1 for an empty document.
   void see(const YAML::Mark& mark) { line = line < 0 ? mark.line : line; }
   void OnDocumentStart(const YAML::Mark&) override {}
   void OnDocumentEnd() override {}
@@ -66,7 +66,7 @@ class File {
   Result<void> read() {
     try {  // yaml-cpp throws; no exception leaves this function
       const YAML::Node root = YAML::Load(text_);
-      look_behind();
+      check_extra_documents();
       if (root.IsNull()) return {};
       if (!root.IsMap()) return no_mapping(root);
       CAIRN_TRY_VOID(walk(root, ""));
@@ -80,9 +80,9 @@ class File {
  private:
   std::string line(std::ptrdiff_t number) const { return path_ + ":" + std::to_string(number + 1); }
 
-  // Only the first document is read.
-  void look_behind() {
-    constexpr int kDocumentsMax = 16;  // the parser finds documents without end behind a comma that it does not expect
+  // Reports further YAML documents in the file, because only the first one is read.
+  void check_extra_documents() {
+    constexpr int kDocumentsMax = 16;  // After an unexpected comma, the parser would yield documents forever.
     const auto more = [&](int at) { doubt(config_, invalid(line(at), "a second document is here, and is not read")); };
     std::istringstream in(text_);
     try {
@@ -108,7 +108,8 @@ class File {
     }
   }
 
-  // A value that swallows keys is an error even for a node that has run with it, because those keys are not in effect.
+  // Rejects a value that continues over later settings. This applies even to a node that has run with the file before,
+  // because those settings are silently ignored.
   Result<void> check_ends_in_its_line(const YAML::Node& value, const std::string& name) {
     const YAML::Mark mark = value.Mark();
     if (mark.line < 0 || static_cast<size_t>(mark.line) >= lines_.size()) return {};
@@ -127,7 +128,7 @@ class File {
 
   Error explain(const YAML::Exception& error) const {
     const auto stumbled = static_cast<size_t>(std::max(error.mark.line, 0));
-    std::vector<size_t> order(lines_.size());  // the cause is where the parser stumbles, or before
+    std::vector<size_t> order(lines_.size());  // The mistake is on the line that the parser reports, or earlier.
     std::iota(order.begin(), order.end(), 0);
     if (stumbled < order.size()) std::rotate(order.begin(), order.begin() + static_cast<long>(stumbled), order.end());
     for (const size_t i : order) {
@@ -181,7 +182,7 @@ class File {
 
   Result<void> take(const KeySpec& key, const YAML::Node& value, int at) {
     const std::string name(key.name), where = line(at);
-    // The file is read first, so whatever has an origin has it from the file.
+    // The file is the first source, so a setting that already has a value is a duplicate.
     if (config_.origins[name] != kDefault) return invalid(where, in_quotes(name) + " stands here for the second time");
     if (value.IsSequence() && key.several) {
       std::string all;
@@ -194,13 +195,13 @@ class File {
     }
     if (!value.IsScalar()) return no_scalar(key, value, at);
     CAIRN_TRY_VOID(check_ends_in_its_line(value, name));
-    for (const std::string& what : doubts_about(value, at))
+    for (const std::string& what : warnings_about(value, at))
       doubt(config_, invalid(where, in_quotes(name) + " " + what));
     return set_key(config_, name, value.Scalar(), where);
   }
 
   Error no_scalar(const KeySpec& key, const YAML::Node& value, int at) const {
-    const char sign = value_sign(at);
+    const char sign = first_value_char(at);
     if (sign == '{' || sign == '[' || sign == '&') {
       return invalid(line(at), in_quotes(key.name) + " begins with " + sign + kNeedsQuotes);
     }
@@ -210,8 +211,8 @@ class File {
     return invalid(line(at), in_quotes(key.name) + why + "; allowed: " + std::string(key.range));
   }
 
-  // Why the text is probably not what its author sees.
-  std::vector<std::string> doubts_about(const YAML::Node& value, int at) const {
+  // Returns warnings for a value that probably differs from what its author intended.
+  std::vector<std::string> warnings_about(const YAML::Node& value, int at) const {
     const std::string& text = value.Scalar();
     const bool plain = value.Tag() == "?";
     std::vector<std::string> found;
@@ -222,7 +223,8 @@ class File {
       found.emplace_back("is not UTF-8 text: save the file in that encoding");
     }
     std::string_view bytes;
-    if (const std::string odd = odd_blank(text, bytes); !odd.empty() && written_from(static_cast<size_t>(at), bytes)) {
+    if (const std::string odd = odd_blank(text, bytes);
+        !odd.empty() && appears_literally(static_cast<size_t>(at), bytes)) {
       found.push_back("has " + odd + "; if it is meant, write it as \"\\uXXXX\"");
     }
     if (plain && typographic_quotes(text)) {
@@ -234,8 +236,8 @@ class File {
     return found;
   }
 
-  // What a value begins with on the line of its key; '\0': it is not there.
-  char value_sign(int at) const {
+  // Returns the first character of the value on line `at`, or '\0' if the line has no value.
+  char first_value_char(int at) const {
     const std::string& text = lines_[static_cast<size_t>(at)];
     const size_t colon = text.find(": ");
     const size_t first = colon == std::string::npos ? colon : text.find_first_not_of(' ', colon + 1);
@@ -243,7 +245,7 @@ class File {
   }
 
   // Whether `bytes` stand in the file as they are, and not as an escape.
-  bool written_from(size_t first_line, std::string_view bytes) const {
+  bool appears_literally(size_t first_line, std::string_view bytes) const {
     return std::any_of(lines_.begin() + static_cast<std::ptrdiff_t>(std::min(first_line, lines_.size())), lines_.end(),
                        [&](const std::string& line) { return line.find(bytes) != std::string::npos; });
   }

@@ -9,10 +9,11 @@
 namespace cairn::sharding {
 namespace {
 
-// Two ranges merge if together they have less than this share of what splits one.
+// Two ranges merge if together they are below 1/N of the split threshold.
 constexpr uint64_t kMergeShare = 4;
-constexpr uint64_t kCrossingSizeFactor = 8;  // A range whose commands cross may be so many times as large.
-constexpr size_t kMergingDownAtOnce = 4;     // Times reshapes_max: sixteen ranges become one in four rounds.
+constexpr uint64_t kCrossingSizeFactor = 8;  // With cross-slot commands, a range may grow this many times larger.
+// Multiplies reshapes_max, so that sixteen ranges merge into one in four steps.
+constexpr size_t kMergingDownAtOnce = 4;
 
 uint32_t width(const PlanDraft::Range& range) { return range.is->last_slot - range.is->first_slot + 1; }
 
@@ -39,7 +40,7 @@ class Shapes {
   }
 
   // One round at a time, because the number of ranges is known only when no order is under way.
-  void follow_nodes() {
+  void match_node_count() {
     if (std::ranges::any_of(draft_.ranges, [](const auto& range) { return range.is->busy; })) return;
     const size_t wanted = std::clamp<size_t>(options_.ranges_per_node * draft_.staying, 1, kSlots);
     const std::string reason = std::to_string(draft_.staying) + " nodes have " + std::to_string(wanted) + " ranges";
@@ -68,15 +69,15 @@ class Shapes {
       const RangeCondition& is = *range.is;
       if (is.bytes > limit) {
         halve(range, "it has " + std::to_string(is.bytes) + " bytes, more than " + std::to_string(limit));
-      } else if (is.hot_split > is.first_slot && is.hot_split <= is.last_slot && pass_on_half(range, led_load)) {
+      } else if (is.hot_split > is.first_slot && is.hot_split <= is.last_slot && try_offload_half(range, led_load)) {
         split(range, is.hot_split, "it serves " + std::to_string(is.load) + " commands a second");
       }
     }
   }
 
-  // A node has one loop, so a split for load pays only if another node can lead one half and is then still clearly less
-  // busy than the leader is now. True: it pays, and `led_load` counts that half for the other node.
-  bool pass_on_half(const PlanDraft::Range& range, std::map<NodeId, uint64_t>& led_load) const {
+  // A node has one event loop, so splitting for load helps only if another node can lead one half and remain clearly
+  // less busy than the current leader. If so, returns true and moves that load in `led_load`.
+  bool try_offload_half(const PlanDraft::Range& range, std::map<NodeId, uint64_t>& led_load) const {
     if (!draft_.traffic) return true;
     if (traffic_.split_is_costly || traffic_.mostly_crosses) return false;
     uint64_t* least = nullptr;
@@ -168,7 +169,7 @@ class Shapes {
   // As may_merge(), whatever the age of the two ranges and the number of orders under way.
   bool can_merge(size_t right) const {
     const PlanDraft::Range &a = draft_.ranges[right - 1], &b = draft_.ranges[right];
-    // The right one moves to the nodes of the left one first.
+    // Before a merge, the right range must move to the nodes of the left one.
     const auto has_place = [&](NodeId id) {
       const PlanDraft::Node& node = draft_.node(id);
       return b.on(id) || (node.takes() && draft_.may_move(node) && node.keeps_room(kRoomAfterMove, b.is->bytes));
@@ -214,7 +215,7 @@ bool belongs_together(uint64_t keyspace_bytes, uint64_t split_bytes, const Traff
 void plan_shapes(PlanDraft& draft) {
   if (draft.ranges.empty()) return;
   if (draft.options.policy == Rebalancing::kDynamic) Shapes(draft).follow_data();
-  if (draft.options.policy == Rebalancing::kProportional) Shapes(draft).follow_nodes();
+  if (draft.options.policy == Rebalancing::kProportional) Shapes(draft).match_node_count();
 }
 
 }  // namespace cairn::sharding

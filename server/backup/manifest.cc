@@ -25,8 +25,8 @@ void fields(Io& io, StoredManifest& m) {
   io.added_later(m.notes);
 }
 
-// The names become those of files and objects.
-bool is_sound(const SavedFile& file) {
+// Validates a manifest entry, because its names are used as file paths and object keys.
+bool is_valid_saved_file(const SavedFile& file) {
   return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_own_name) &&
          file.chunks.size() == file.bytes / kChunkBytes + (file.bytes % kChunkBytes != 0 ? 1 : 0);
 }
@@ -86,7 +86,9 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
   if (!document) return document.error();
   auto stored = cairn::decode_fields<StoredManifest>(kManifestFormat, *document);
   auto cut = stored ? Cut::decode(stored->cut) : std::nullopt;
-  const auto has_sound_files = [](const SavedRange& saved) { return std::ranges::all_of(saved.files, is_sound); };
+  const auto has_sound_files = [](const SavedRange& saved) {
+    return std::ranges::all_of(saved.files, is_valid_saved_file);
+  };
   if (!stored || !cut || cut->parts.empty() || !std::ranges::all_of(stored->ranges, has_sound_files))
     return Error{ErrorCode::kUnsupported, name + " is malformed, or of a later version of Cairn"};
   for (size_t at = 0; at < std::min(stored->ranges.size(), stored->censuses.size()); ++at)
@@ -121,7 +123,7 @@ std::string only_skipped_backups_text(std::string_view newest_id) {
       newest_id);
 }
 
-// Only a reading tells whether an archived chunk was thawed.
+// A listing does not show whether an archived chunk is readable, so such chunks are read.
 Result<void> Manifest::check_present(const Store& store) const {
   CAIRN_TRY(const Listing present, store.sound_chunks());
   for (const SavedRange& saved : ranges) {

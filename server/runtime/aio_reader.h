@@ -14,7 +14,8 @@
 namespace cairn::server {
 
 // Reads files that were opened with OpenMode::kReadDirect. All reads of one iteration of the event loop go to the
-// kernel with one call. Thread safety: on the loop. The destructor waits for the reads under way, and runs no `done`.
+// kernel with one call. Thread safety: event loop only. The destructor waits for the reads under way, and runs no
+// `done`.
 class AioReader final : public storage::AsyncReader {
  public:
   // Null: the kernel refuses AIO. `otherwise` serves the reads that the kernel does not begin at once, and outlives
@@ -40,7 +41,7 @@ class AioReader final : public storage::AsyncReader {
   void await_completions();
   void reap();
   Read take(size_t slot);
-  void pass_on(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
+  void read_by_fallback(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
 
   EventLoop& loop_;
   storage::AsyncReader& otherwise_;

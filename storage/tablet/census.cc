@@ -13,22 +13,23 @@ namespace cairn::storage {
 namespace {
 constexpr size_t kCensusSliceRows = 1024;
 constexpr uint64_t kCensusSliceBytes = 256u << 10;
-constexpr Duration kLookAfter = 200 * kMillisecond;  // after the first row that has to be looked up
-constexpr size_t kLookupBytesMax = 4u << 20;         // bytes that wait for one lookup
-constexpr size_t kLookupsMax = 4;                    // of one tablet: what more they cost is better spent on a scan
-constexpr uint64_t kFillAheadMs = 10'000;            // DueRows are filled again so long before they end
+constexpr Duration kLookAfter = 200 * kMillisecond;  // New keys are collected for this long before their lookup starts.
+constexpr size_t kLookupBytesMax = 4u << 20;         // Limits the key bytes that are collected for one lookup.
+constexpr size_t kLookupsMax = 4;                    // With more concurrent lookups per tablet, a full scan is cheaper.
+constexpr uint64_t kFillAheadMs = 10'000;            // The expiry index is refilled this long before it runs out.
 constexpr uint64_t kForgetMs = 60'000;               // a follower keeps expired rows so long, in case it leads next
-constexpr uint64_t kWeighedUnsortedMax = 40'000;     // The loop sorts so many rows of a memtable for a deleted prefix.
+// Limits the memtable rows that a prefix deletion may sort on the event loop.
+constexpr uint64_t kWeighedUnsortedMax = 40'000;
 
 }  // namespace
 
-// The rows of SSTables and sealed memtables: all of them, or those of one leg of a DuePass.
+// A background scan of the SSTables and sealed memtables, either complete or one segment of a DuePass.
 class RowScan {
  public:
   RowScan(ReadView view, RowClassifier classify, std::string first_key)
       : view_(std::move(view)), classify_(classify), first_key_(std::move(first_key)) {}
   RowSum sum;
-  size_t waiters = 0;  // that were there when it began
+  size_t waiters = 0;  // The number of count() calls that were waiting when the scan began.
   RowFilter has_weight = nullptr;
   std::optional<DuePass> pass;
   std::optional<Error> error;
@@ -53,7 +54,7 @@ class RowScan {
   }
 
  private:
-  bool take(const Row& row) {  // False: the leg has ended.
+  bool take(const Row& row) {  // Returns false if the scan should stop here.
     RowClass found;
     if (row.kind == OpKind::kPut) {
       found = classify_(row.key, row.value);
@@ -80,25 +81,25 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
       self_(std::make_shared<TabletCensus*>(this)) {
   if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
   due_shares_->join(due_);
-  if (!tables) arm(kLookAfter);
+  if (!tables) start_timer(kLookAfter);
 }
 
 TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
-void TabletCensus::expires(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
+void TabletCensus::index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
   const size_t before = due_.bytes();
   due_.add(key, expiry_ms, time_ms);
   due_shares_->grew(due_, before);
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
 
-void TabletCensus::first_written(std::string_view key) {
+void TabletCensus::queue_lookup(std::string_view key) {
   if (reads_.nothing_below()) return;
   put_bytes(first_, key);
-  if (first_.size() > kLookupBytesMax) give_up_lookups();
-  arm(kLookAfter);
+  if (first_.size() > kLookupBytesMax) abandon_lookups();
+  start_timer(kLookAfter);
 }
 
 void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
@@ -116,12 +117,11 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
   RowSum change = op.kind == OpKind::kPut ? weight_of_row(op.key, op.value.size()) : RowSum();
   if (found == MemtableAnswer::kFound) change -= weight_of_row(op.key, old.size());
   counts_.changed(change);
-  // The lookup of a counted row is asked for by wrote() or removed(), and brings its weight too.
-  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted)
-    first_written(op.key);
+  // For a counted row, wrote() or removed() requests the lookup, which also finds its old size.
+  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted) queue_lookup(op.key);
 }
 
-// The rows of the memtable lose their weight at once, and those below it after a lookup.
+// Subtracts the size of the deleted rows: at once for those in this memtable, and after a lookup for older ones.
 void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
   if (table.unsorted() > kWeighedUnsortedMax) {
     table.keep_order();  // The next memtable does so too.
@@ -144,29 +144,29 @@ void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
   deleted.hidden_prefixes = table.prefixes().under(prefix);
   prefixes_bytes_ += prefix.size();
   prefixes_.push_back(std::move(deleted));
-  if (prefixes_bytes_ > kLookupBytesMax) give_up_lookups();
-  arm(kLookAfter);
+  if (prefixes_bytes_ > kLookupBytesMax) abandon_lookups();
+  start_timer(kLookAfter);
 }
 
-void TabletCensus::arm(Duration delay) {
+void TabletCensus::start_timer(Duration delay) {
   if (std::exchange(armed_, true)) return;
   reads_.store().env().loop->run_after(delay, [weak = std::weak_ptr(self_)] {
     const auto self = weak.lock();
     if (!self) return;
     (*self)->armed_ = false;
-    (*self)->tend();
+    (*self)->run_pending_work();
   });
 }
 
-void TabletCensus::tend() {
+void TabletCensus::run_pending_work() {
   if (reads_.unfit()) return;
-  if (!counts_.known()) ask_for_scan();
-  if (under_way_ == 0) look_up(JobPriority::kLow);
-  if (awaits_lookup() || (!counts_.known() && !scanning_)) arm(kLookAfter);
+  if (!counts_.known()) request_scan();
+  if (under_way_ == 0) start_lookup(JobPriority::kLow);
+  if (awaits_lookup() || (!counts_.known() && !scanning_)) start_timer(kLookAfter);
 }
 
-// The rest of its rows is looked up below it, which is easiest to say now.
-void TabletCensus::sealing() { look_up(JobPriority::kLow); }
+// Start the pending lookups now, while the sealed view still contains exactly the data older than this memtable.
+void TabletCensus::sealing() { start_lookup(JobPriority::kLow); }
 
 void TabletCensus::cleared(uint64_t next) {
   first_.clear();
@@ -190,17 +190,17 @@ std::optional<RowSum> TabletCensus::tables() const {
 
 // ---- lookups ----
 
-// A scan finds out what they would have.
-void TabletCensus::give_up_lookups() {
+// Drops the pending lookups and marks the count as unknown, so that a scan recomputes it.
+void TabletCensus::abandon_lookups() {
   first_ = {};
   prefixes_.clear();
   prefixes_bytes_ = 0;
   counts_.lost();
 }
 
-void TabletCensus::look_up(JobPriority priority) {
+void TabletCensus::start_lookup(JobPriority priority) {
   if (!awaits_lookup()) return;
-  if (under_way_ >= kLookupsMax) return give_up_lookups();
+  if (under_way_ >= kLookupsMax) return abandon_lookups();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
   lookup->memtable = reads_.mutable_table().id();
@@ -222,13 +222,13 @@ void TabletCensus::look_up(JobPriority priority) {
       const auto owner = alive.lock();
       if (!owner) return;
       (*owner)->census().lookup_ended();
-      if (const auto self = weak.lock()) (*self)->looked_up(*lookup);
+      if (const auto self = weak.lock()) (*self)->on_lookup_done(*lookup);
     });
     return false;
   });
 }
 
-void TabletCensus::looked_up(const RowLookup& lookup) {
+void TabletCensus::on_lookup_done(const RowLookup& lookup) {
   CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
   const bool knew_tables = counts_.tables().has_value();
@@ -236,7 +236,7 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   if (lookup.failed) counts_.lost();
   if (!knew_tables && counts_.tables()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
-  // The sum of a waiter lacks what this lookup should have found, so it counts anew.
+  // If this lookup failed or was ignored, the waiters' sums are wrong, and they must count again.
   const bool spoiled = lookup.failed || change != RowSum{} - lookup.before;
   std::vector<Waiter> ready;
   for (Waiter& waiter : waiters_) {
@@ -248,18 +248,18 @@ void TabletCensus::looked_up(const RowLookup& lookup) {
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
   for (Waiter& waiter : ready) spoiled ? count(std::move(waiter.done)) : waiter.done(waiter.sum);
-  if (!counts_.known()) arm(kLookAfter);
+  if (!counts_.known()) start_timer(kLookAfter);
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
   if (!weighs() && tablet_.weighs().value_or(false)) {
     has_weight_ = reads_.store().options().has_weight;
-    give_up_lookups();
+    abandon_lookups();
   }
-  if (counts_.known()) look_up(JobPriority::kHigh);  // which may give up
+  if (counts_.known()) start_lookup(JobPriority::kHigh);  // This can make the count unknown.
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
-    return ask_for_scan();
+    return request_scan();
   }
   if (under_way_ == 0) return answer_later<RowSum>(*reads_.store().env().loop, std::move(done), total());
   waiters_.push_back({counts_.total(), lookups_, under_way_, std::move(done)});
@@ -273,7 +273,7 @@ void TabletCensus::end(const Error& error) {
 
 // ---- scans ----
 
-void TabletCensus::ask_for_scan() {
+void TabletCensus::request_scan() {
   if (scanning_) return;
   if (const auto error = reads_.unfit()) return end(*error);
   ScanTurns& turns = reads_.store().census().scan_turns();
@@ -284,13 +284,13 @@ void TabletCensus::ask_for_scan() {
     };
   };
   if (uncounted_.empty()) {
-    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::take_turn));
+    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::begin_queued_scan));
   } else if (!std::exchange(awaits_urgent_scan_, true)) {
     turns.ask_urgently(calling(&TabletCensus::begin_urgent_scan));
   }
 }
 
-// The end of a scan that is running answers those who wait, or asks again for them.
+// If a scan is already running, its completion answers the waiting callers or requests another scan.
 bool TabletCensus::begin_urgent_scan() {
   awaits_urgent_scan_ = false;
   if (const auto error = reads_.unfit()) end(*error);
@@ -299,8 +299,8 @@ bool TabletCensus::begin_urgent_scan() {
   return true;
 }
 
-// Whoever has asked in vain asks again, since tend() and take_due() are called again and again.
-bool TabletCensus::take_turn() {
+// Declining is safe, because the timer and take_due() keep requesting a scan while one is needed.
+bool TabletCensus::begin_queued_scan() {
   awaits_turn_ = false;
   if (scanning_ || reads_.unfit() || (counts_.known() && leg_asked_ms_ == 0)) return false;
   scan(true, false);
@@ -337,7 +337,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
       const auto owner = alive.lock();
       if (owner && has_turn) (*owner)->census().scan_turns().end();
       if (owner && is_urgent) (*owner)->census().scan_turns().end_urgent();
-      if (const auto self = weak.lock()) (*self)->scanned(*scan);
+      if (const auto self = weak.lock()) (*self)->on_scan_done(*scan);
     });
   };
   // The scan of a tablet that was dropped, split or replaced ends at once, since it holds up others and keeps files.
@@ -350,7 +350,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
   env.background->submit(JobPriority::kHigh, [step] { return step().more; });
 }
 
-void TabletCensus::scanned(RowScan& scan) {
+void TabletCensus::on_scan_done(RowScan& scan) {
   CAIRN_ASSERT_MSG(scanning_, "one scan runs at a time");
   scanning_ = false;
   if (scan.error) {
@@ -363,11 +363,12 @@ void TabletCensus::scanned(RowScan& scan) {
     scan.pass->end_leg(due_, scan.read_bytes());
     due_shares_->grew(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
-    if (pass_) counts_.count_failed();  // The leg has not seen all rows.
+    if (pass_) counts_.count_failed();  // A partial scan gives no row count.
   }
   const bool has_counted = counts_.counting();
   if (has_counted) counts_.counted(scan.sum);
-  // Writes may spoil every scan, but its sum was true when it began.
+  // Heavy writes can invalidate every scan. Its sum was correct at its start, so it still answers callers from before
+  // then.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
     if (counts_.known() || number++ >= scan.waiters) {
       count(std::move(done));
@@ -375,7 +376,7 @@ void TabletCensus::scanned(RowScan& scan) {
       answer_later<RowSum>(*reads_.store().env().loop, std::move(done), scan.sum);
     }
   }
-  if (!counts_.known()) arm(kLookAfter);
+  if (!counts_.known()) start_timer(kLookAfter);
   if (has_counted) reads_.store().census().save_sums();
 }
 
@@ -386,9 +387,9 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
   const auto ask_for_leg = [&] {
     if (scanning_) return;
     leg_asked_ms_ = std::max<uint64_t>(now_ms, 1);
-    ask_for_scan();
+    request_scan();
   };
-  // Whoever only asks whether rows are due waits for them to go, so that defers no fill.
+  // With `rows_max` 0 the caller is waiting for expired rows to disappear, so the refill is not postponed.
   if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();
   if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   const size_t before = keys.size();

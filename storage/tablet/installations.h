@@ -16,7 +16,7 @@ class InstallJob;
 class StoreImpl;
 class TabletImpl;
 
-// Runs each InstallJob in the background, and then gives its tables to the tablet. Thread safety: the loop.
+// Runs each InstallJob in the background, and then gives its tables to the tablet. Thread safety: event loop only.
 class Installations {
  public:
   // `tablets` and `reshaping` are the store's.
@@ -27,13 +27,13 @@ class Installations {
   void begin(std::shared_ptr<InstallJob> job, std::move_only_function<void(Result<void>)> done);
   Result<void> finish(InstallJob& job);  // Requires: the job has taken all its steps.
   void cancel(const std::set<RangeId>& ranges);
-  bool concern(RangeId range) const;
+  bool is_installing(RangeId range) const;
 
  private:
   StoreImpl& store_;
   std::map<RangeId, std::shared_ptr<TabletImpl>>& tablets_;
   const std::set<RangeId>& reshaping_;
-  std::vector<std::shared_ptr<InstallJob>> jobs_;  // The few that are under way.
+  std::vector<std::shared_ptr<InstallJob>> jobs_;  // The running installations.
 };
 
 }  // namespace cairn::storage

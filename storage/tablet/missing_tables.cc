@@ -17,9 +17,9 @@ class TableRewrite {
   TableRewrite(std::shared_ptr<StoreShared> shared, std::shared_ptr<const Sstable> table)
       : shared_(std::move(shared)), table_(std::move(table)) {}
 
-  // False: it has ended.
+  // Returns true while work remains.
   bool step() {
-    const Result<bool> more = copy_ ? copy_on() : begin();
+    const Result<bool> more = copy_ ? copy_next_chunk() : begin();
     if (more) return *more;
     result_ = more.error();
     copy_.reset();
@@ -27,12 +27,13 @@ class TableRewrite {
     return false;
   }
   const Sstable& table() const { return *table_; }
-  const Result<bool>& result() const { return result_; }  // false: the file was there
+  const Result<bool>& result() const { return result_; }  // The value is false if the file was not missing after all.
 
  private:
   static constexpr uint64_t kSliceBytes = uint64_t{1} << 20;
 
-  // The table may be younger than the list that lacked it. Nobody removes its file while it has an owner.
+  // Check again, because the table may be newer than the directory listing. Cairn never deletes the file of a table in
+  // use.
   Result<bool> begin() {
     const Result<bool> there = shared_->fs->exists(table_->path());
     if (!there || *there) return false;
@@ -42,7 +43,7 @@ class TableRewrite {
     return true;
   }
 
-  Result<bool> copy_on() {
+  Result<bool> copy_next_chunk() {
     std::string bytes(std::min(kSliceBytes, table_->file_bytes() - copied_), '\0');
     CAIRN_TRY(const size_t got, original_->read_at(copied_, bytes));
     if (got != bytes.size()) return corrupt(table_->path(), "is truncated");
@@ -59,7 +60,7 @@ class TableRewrite {
   std::shared_ptr<StoreShared> shared_;
   std::shared_ptr<const Sstable> table_;
   std::shared_ptr<const File> original_;
-  std::string path_;  // of the copy
+  std::string path_;  // The temporary path of the copy.
   std::unique_ptr<File> copy_;
   uint64_t copied_ = 0;
   Result<bool> result_ = false;
@@ -75,13 +76,13 @@ void MissingTables::look() {
         if (alive.expired()) return false;
         auto names = shared->fs->list(shared->sst_dir);
         loop->post([this, alive, names = names ? std::move(*names) : std::vector<std::string>()] {
-          if (!alive.expired()) compare(names);
+          if (!alive.expired()) find_missing(names);
         });
         return false;
       });
 }
 
-void MissingTables::compare(const std::vector<std::string>& names) {
+void MissingTables::find_missing(const std::vector<std::string>& names) {
   CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
   std::vector<uint64_t> listed;
@@ -108,13 +109,13 @@ void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table)
         if (alive.expired()) return false;
         if (job->step()) return true;
         loop->post([this, range, job, alive] {
-          if (!alive.expired()) rewritten(range, job->table(), job->result());
+          if (!alive.expired()) on_rewrite_done(range, job->table(), job->result());
         });
         return false;
       });
 }
 
-void MissingTables::rewritten(RangeId range, const Sstable& table, const Result<bool>& result) {
+void MissingTables::on_rewrite_done(RangeId range, const Sstable& table, const Result<bool>& result) {
   CAIRN_ASSERT(jobs_ > 0);
   --jobs_;
   TabletImpl* tablet = store_.find_impl(range);

@@ -9,9 +9,9 @@
 namespace cairn::storage {
 namespace {
 constexpr size_t kLookupSliceRows = 1024;
-// A key is looked for in every run. The next segment of the log and all compactions wait for a slice.
+// Limits the run probes per step, because compactions and log segment preallocation wait for the same thread.
 constexpr size_t kLookupSliceProbes = 4096;
-constexpr size_t kLookupBatchKeys = 32;  // A client's read may find so many reads ahead of it at the device.
+constexpr size_t kLookupBatchKeys = 32;  // Limits the disk reads that a client's read may have to queue behind.
 constexpr size_t kLastBlocksMax = 16;
 }  // namespace
 
@@ -53,7 +53,7 @@ void RowLookup::look_up_batch() {
     const HashedKey wanted{sorted_[next_], hash64(sorted_[next_])};
     if (!look_in_memtables(wanted)) batch.push_back(wanted);
   }
-  if (expects_device && batch.size() > 1) announce_blocks(batch);
+  if (expects_device && batch.size() > 1) prefetch_blocks(batch);
   for (auto wanted = batch.begin(); wanted != batch.end() && !failed; ++wanted) look_in_tables(*wanted);
 }
 
@@ -69,7 +69,7 @@ bool RowLookup::look_in_memtables(const HashedKey& wanted) {
 }
 
 // A key needs a block of each run without filters, up to the first run whose filter lets it pass.
-void RowLookup::announce_blocks(const std::vector<HashedKey>& batch) const {
+void RowLookup::prefetch_blocks(const std::vector<HashedKey>& batch) const {
   const std::span<const Run> runs = below.version->runs_of(Family::kPlain);
   std::vector<BlockPlace> announced(runs.size());  // The last block of each run.
   for (const auto& [key, hash] : batch) {
