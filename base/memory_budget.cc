@@ -7,7 +7,7 @@
 
 namespace cairn {
 namespace {
-void lower(std::atomic<uint64_t>& limit, uint64_t by) {
+void subtract_saturating(std::atomic<uint64_t>& limit, uint64_t by) {
   for (uint64_t old = limit; !limit.compare_exchange_weak(old, old - std::min(old, by));) {
   }
 }
@@ -26,7 +26,7 @@ MemoryReservation& MemoryReservation::operator=(MemoryReservation&& other) noexc
 void MemoryReservation::release() {
   if (std::exchange(admitted_, false)) --budget_->admitted_;
   if (bytes_ != 0 && (is_turn_ || consumer_ == MemoryConsumer::kConnections))
-    lower(budget_->turns_and_replies_max_, bytes_);
+    subtract_saturating(budget_->turns_and_replies_max_, bytes_);
   if (std::exchange(is_turn_, false)) budget_->turn_bytes_ -= bytes_;
   if (bytes_ != 0) budget_->account(consumer_).reserved -= std::exchange(bytes_, 0);
 }
@@ -60,7 +60,7 @@ void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consum
   }
   CAIRN_ASSERT(reservation.budget_.get() == this && reservation.consumer_ == consumer);
   if (consumer == MemoryConsumer::kConnections && bytes < reservation.bytes_)
-    lower(turns_and_replies_max_, reservation.bytes_ - bytes);
+    subtract_saturating(turns_and_replies_max_, reservation.bytes_ - bytes);
   account(consumer).reserved += bytes - std::exchange(reservation.bytes_, bytes);  // modulo 2^64
 }
 
@@ -123,7 +123,7 @@ uint64_t MemoryBudget::available_now() const {
   return std::min(left(), most - std::min(most, turns_and_replies()));
 }
 
-bool MemoryBudget::is_alone(const MemoryReservation& turn) const {
+bool MemoryBudget::is_only_active_turn(const MemoryReservation& turn) const {
   return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= guaranteed_bytes();
 }
 
@@ -143,7 +143,7 @@ MemoryBudget::Growth MemoryBudget::grow_turn(MemoryReservation& turn, uint64_t b
   const bool overtakes = turn.bytes() == 0 && has_waiting_turns();
   if (overtakes && bytes > total_ / 64) return Growth::kMustWait;
   if (!fits_with_others(turn, bytes)) {
-    if (overtakes || !is_alone(turn)) return Growth::kMustWait;
+    if (overtakes || !is_only_active_turn(turn)) return Growth::kMustWait;
     if (bytes > lone_turn_bytes_ && bytes - turn.bytes() > left()) return Growth::kTooLarge;
   }
   resize_turn(turn, bytes);
@@ -163,7 +163,7 @@ void MemoryBudget::admit_turns() {
     MemoryReservation turn;
     const uint64_t bytes = turns_.front().bytes;
     const bool fits = fits_with_others(turn, bytes);
-    if (!fits && !is_alone(turn)) return;
+    if (!fits && !is_only_active_turn(turn)) return;
     resize_turn(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
     Start start = std::move(turns_.front().start);
     turns_.pop_front();

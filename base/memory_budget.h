@@ -162,7 +162,7 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
       const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
   uint64_t available_now() const;
   uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
-  bool is_alone(const MemoryReservation& turn) const;
+  bool is_only_active_turn(const MemoryReservation& turn) const;
   bool fits_with_others(const MemoryReservation& turn, uint64_t bytes) const;
   void resize_turn(MemoryReservation& turn, uint64_t bytes);
   void admit_turns();

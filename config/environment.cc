@@ -39,7 +39,7 @@ std::map<std::string, Variable> known_variables() {
   return all;
 }
 
-std::string letters_of(std::string_view name) {
+std::string uppercase_without_underscores(std::string_view name) {
   std::string out;
   for (const char c : name) {
     if (c != '_') out.push_back(static_cast<char>(std::toupper(static_cast<unsigned char>(c))));
@@ -54,7 +54,7 @@ void check_unknown_variable(NodeConfig& config, const std::string& name, const s
   std::string meant;
   for (const auto& [candidate, variable] : known) {
     names.push_back(candidate);
-    if (letters_of(candidate) == letters_of(name)) meant = candidate;
+    if (uppercase_without_underscores(candidate) == uppercase_without_underscores(name)) meant = candidate;
   }
   size_t distance = 0;
   const std::string near = nearest(name, names, distance);
@@ -87,8 +87,9 @@ Result<void> read_secret_file(NodeConfig& config, std::string_view key, const st
   return set_key(config, second->name, std::string(kByteOrderMark) + first, where + ", with its byte order mark");
 }
 
-Result<void> take(NodeConfig& config, std::string_view key, const std::string& value, const std::string& where) {
-  if (typographic_quotes(value)) {
+Result<void> set_key_checking_quotes(NodeConfig& config, std::string_view key, const std::string& value,
+                                     const std::string& where) {
+  if (has_typographic_quotes(value)) {
     doubt(config, invalid(where, "the value is in typographic quotes, which are a part of it; take them away"));
   }
   return set_key(config, key, value, where);
@@ -110,7 +111,8 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     const Variable& variable = found->second;
     const std::string other = std::exchange(taken[variable.key], name);
     if (!other.empty()) doubt(config, invalid(where, "is set together with " + other + "; take one of them away"));
-    CAIRN_TRY_VOID((variable.file ? read_secret_file : take)(config, variable.key->name, value, where));
+    CAIRN_TRY_VOID(
+        (variable.file ? read_secret_file : set_key_checking_quotes)(config, variable.key->name, value, where));
   }
   return {};
 }
@@ -119,7 +121,7 @@ Result<void> read_flags(NodeConfig& config, const Settings& flags) {
   for (const auto& [name, value] : flags) {
     const std::string where = "flag --" + visible(name);
     if (find_key(name) == nullptr) return unknown_key(where, name);
-    CAIRN_TRY_VOID(take(config, name, value, where));
+    CAIRN_TRY_VOID(set_key_checking_quotes(config, name, value, where));
   }
   return {};
 }

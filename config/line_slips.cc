@@ -31,7 +31,7 @@ std::string_view comment_of(std::string_view line) {
 
 // Returns the setting name at the end of `head`, a comment up to a colon, or an empty string. After a lost newline, a
 // nested key follows the comment after its indentation, and a top-level key follows without a space.
-std::string swallowed_name(std::string_view head, const std::string& group, bool opens_block) {
+std::string setting_name_ending_comment(std::string_view head, const std::string& group, bool opens_block) {
   const size_t begin = head.find_last_not_of(kKeyLetters) + 1;
   const std::string word(head.substr(begin));
   if (head.substr(0, begin).ends_with("  ") && find_key(group + "." + word) != nullptr) return group + "." + word;
@@ -67,7 +67,7 @@ std::vector<KeyInComment> keys_in_comments(const std::vector<std::string>& lines
     const bool opens_block = i + 1 < lines.size() && lines[i + 1].starts_with(' ');
     for (size_t colon = comment.find(':'); colon != kNowhere; colon = comment.find(':', colon + 1)) {
       if (colon + 1 < comment.size() && comment[colon + 1] != ' ') continue;
-      if (std::string name = swallowed_name(comment.substr(0, colon), group, opens_block); !name.empty())
+      if (std::string name = setting_name_ending_comment(comment.substr(0, colon), group, opens_block); !name.empty())
         found.push_back({i, std::move(name)});
     }
   }

@@ -23,7 +23,7 @@ struct Character {
 };
 
 // The UTF-8 character at the front of `text`, which is not empty.
-Character first_of(std::string_view text) {
+Character first_utf8_character(std::string_view text) {
   const auto byte = [&](size_t i) { return static_cast<uint8_t>(text[i]); };
   const uint8_t lead = byte(0);
   if (lead < 0x80) return {lead, 1};
@@ -84,7 +84,7 @@ std::string code_name(uint32_t code) {
 std::string visible(std::string_view text) {
   std::string out;
   while (!text.empty()) {
-    const Character next = first_of(text);
+    const Character next = first_utf8_character(text);
     char escaped[16] = "";
     if (next.code == '\n') {
       std::strcpy(escaped, "\\n");
@@ -129,16 +129,16 @@ Result<std::string> read_text(const std::string& path, bool* marked) {
 
 size_t first_not_utf8(std::string_view text) {
   for (size_t at = 0; at < text.size();) {
-    const Character next = first_of(text.substr(at));
+    const Character next = first_utf8_character(text.substr(at));
     if (next.code == kInvalid) return at;
     at += next.bytes;
   }
   return std::string_view::npos;
 }
 
-std::string odd_blank(std::string_view text, std::string_view& bytes) {
+std::string describe_unusual_whitespace(std::string_view text, std::string_view& bytes) {
   for (size_t at = 0; at < text.size();) {
-    const Character next = first_of(text.substr(at));
+    const Character next = first_utf8_character(text.substr(at));
     bytes = text.substr(at, next.bytes);
     if (next.code == 0xA0) return "a no-break space (U+00A0)";
     if (is_blank(next.code)) return "an unusual space (" + code_name(next.code) + ")";
@@ -149,7 +149,7 @@ std::string odd_blank(std::string_view text, std::string_view& bytes) {
   return "";
 }
 
-bool typographic_quotes(std::string_view text) {
+bool has_typographic_quotes(std::string_view text) {
   constexpr std::string_view kQuotes[] = {"\u2018", "\u2019", "\u201A", "\u201B", "\u201C", "\u201D", "\u201E",
                                           "\u201F", "\u00AB", "\u00BB", "\u2032", "\u2033", "\uFF02", "\uFF07"};
   return std::any_of(std::begin(kQuotes), std::end(kQuotes),

@@ -23,9 +23,9 @@ size_t first_not_utf8(std::string_view text);
 
 // Describes the first invisible or space-like Unicode character, as in "a no-break space (U+00A0)", and sets `bytes` to
 // it. Returns an empty string if there is none.
-std::string odd_blank(std::string_view text, std::string_view& bytes);
+std::string describe_unusual_whitespace(std::string_view text, std::string_view& bytes);
 
 // True: `text` begins or ends with a typographic quotation mark, as word processors put it for " and '.
-bool typographic_quotes(std::string_view text);
+bool has_typographic_quotes(std::string_view text);
 
 }  // namespace cairn::config

@@ -15,7 +15,7 @@ namespace {
 constexpr std::string_view kWholeOnly = "only whole numbers are taken; write it in a smaller unit";
 
 // A number and the unit behind it, blanks between them or not.
-Result<uint64_t> split(std::string_view text, std::string& unit, const char* wanted) {
+Result<uint64_t> parse_number_and_unit(std::string_view text, std::string& unit, const char* wanted) {
   uint64_t value = 0;
   const char* last = text.data() + text.size();
   const auto [end, error] = std::from_chars(text.data(), last, value);
@@ -65,7 +65,7 @@ bool has_port(std::string_view text) {
   return error == std::errc{} && end == digits.data() + digits.size() && port >= 1 && port <= 65535;
 }
 
-Result<uint64_t> number_of(KeyKind kind, const std::string& value) {
+Result<uint64_t> parse_numeric_setting(KeyKind kind, const std::string& value) {
   if (kind == KeyKind::kBytes) return parse_bytes(value);
   if (kind == KeyKind::kDuration) return parse_duration(value);
   uint64_t parsed = 0;
@@ -121,7 +121,7 @@ Result<void> set_key(NodeConfig& config, std::string_view name, const std::strin
       break;
     }
     default: {
-      const auto number = number_of(key.kind, value);
+      const auto number = parse_numeric_setting(key.kind, value);
       if (!number) return wrong(": " + number.error().message);
       if (*number < key.low || *number > key.high) return wrong(", out of range");
       key.number(config, *number);
@@ -147,7 +147,7 @@ bool is_loopback(std::string_view address) {
 
 Result<uint64_t> parse_bytes(std::string_view text) {
   std::string unit;
-  CAIRN_TRY(const uint64_t value, split(text, unit, "not a size"));
+  CAIRN_TRY(const uint64_t value, parse_number_and_unit(text, unit, "not a size"));
   static const std::map<std::string, unsigned, std::less<>> kShifts = {
       {"", 0},     {"b", 0},  {"k", 10},  {"kb", 10},  {"kib", 10}, {"m", 20},  {"mb", 20},
       {"mib", 20}, {"g", 30}, {"gb", 30}, {"gib", 30}, {"t", 40},   {"tb", 40}, {"tib", 40}};
@@ -161,7 +161,7 @@ Result<uint64_t> parse_bytes(std::string_view text) {
 
 Result<Duration> parse_duration(std::string_view text) {
   std::string unit;
-  CAIRN_TRY(const uint64_t value, split(text, unit, "not a duration"));
+  CAIRN_TRY(const uint64_t value, parse_number_and_unit(text, unit, "not a duration"));
   uint64_t scale = 0;
   if (unit == "us") scale = kMicrosecond;
   if (unit == "ms") scale = kMillisecond;

@@ -18,14 +18,15 @@ constexpr const char* kNeedsQuotes = ", which means something in YAML: put the v
 std::string in_quotes(std::string_view name) { return "`" + visible(name) + "`"; }
 
 // Describes a common YAML mistake in the line, or returns an empty string if it recognizes none.
-std::string mistake_in(const std::string& line) {
+std::string describe_yaml_mistake(const std::string& line) {
   const size_t begin = line.find_first_not_of(" \t");
   if (begin == std::string::npos || line[begin] == '#') return "";
   if (line.substr(0, begin).find('\t') != std::string::npos) return "is indented with a tab; YAML takes only blanks";
   const std::string_view rest = std::string_view(line).substr(begin);
   if (rest.starts_with("```")) return "is Markdown: take the lines with ``` away";
   std::string_view bytes;
-  if (const std::string odd = odd_blank(rest, bytes); !odd.empty()) return "has " + odd + ": write a plain blank";
+  if (const std::string odd = describe_unusual_whitespace(rest, bytes); !odd.empty())
+    return "has " + odd + ": write a plain blank";
   if (rest.find("\uFF1A") != std::string_view::npos) return "has a full-width colon (U+FF1A): write a plain one";
   const size_t colon = rest.find(':');
   const std::string name(rest.substr(0, colon));
@@ -132,7 +133,7 @@ class File {
     std::iota(order.begin(), order.end(), 0);
     if (stumbled < order.size()) std::rotate(order.begin(), order.begin() + static_cast<long>(stumbled), order.end());
     for (const size_t i : order) {
-      if (const std::string why = mistake_in(lines_[i]); !why.empty()) {
+      if (const std::string why = describe_yaml_mistake(lines_[i]); !why.empty()) {
         return invalid(line(static_cast<std::ptrdiff_t>(i)), "the line " + why);
       }
     }
@@ -151,7 +152,7 @@ class File {
   }
 
   Error no_mapping(const YAML::Node& root) const {
-    const std::string why = mistake_in(lines_[static_cast<size_t>(root.Mark().line)]);
+    const std::string why = describe_yaml_mistake(lines_[static_cast<size_t>(root.Mark().line)]);
     if (root.IsScalar() && !why.empty()) return invalid(line(root.Mark().line), "the line " + why);
     return invalid(line(root.Mark().line), "the file must be a mapping of keys to values, as in `data_dir: data`");
   }
@@ -170,7 +171,8 @@ class File {
         CAIRN_TRY_VOID(walk(item.second, name));
       } else if (!item.second.IsNull()) {  // null: all of its keys are comments
         const std::ptrdiff_t at = item.second.Mark().line;
-        if (const std::string why = item.second.IsScalar() ? mistake_in(lines_[static_cast<size_t>(at)]) : "";
+        if (const std::string why =
+                item.second.IsScalar() ? describe_yaml_mistake(lines_[static_cast<size_t>(at)]) : "";
             !why.empty()) {
           return invalid(line(at), "the line " + why);
         }
@@ -223,11 +225,11 @@ class File {
       found.emplace_back("is not UTF-8 text: save the file in that encoding");
     }
     std::string_view bytes;
-    if (const std::string odd = odd_blank(text, bytes);
+    if (const std::string odd = describe_unusual_whitespace(text, bytes);
         !odd.empty() && appears_literally(static_cast<size_t>(at), bytes)) {
       found.push_back("has " + odd + "; if it is meant, write it as \"\\uXXXX\"");
     }
-    if (plain && typographic_quotes(text)) {
+    if (plain && has_typographic_quotes(text)) {
       found.emplace_back("is in typographic quotes, which YAML takes for a part of the value; write \" or '");
     }
     if (!plain && text.ends_with('\n') && block(value.Mark())) {

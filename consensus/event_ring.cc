@@ -8,7 +8,7 @@
 
 namespace cairn::consensus {
 
-EventRing::Record* EventRing::repeated(const ProtocolEvent& event, uint64_t time_ms) {
+EventRing::Record* EventRing::find_recent_duplicate(const ProtocolEvent& event, uint64_t time_ms) {
   using Kind = ProtocolEvent::Kind;
   const uint64_t within_ms = facts_of(event.kind).repeats_within_ms;
   const bool of_other_range = event.kind == Kind::kHintStored || event.kind == Kind::kHintHandedOn;
@@ -28,7 +28,7 @@ EventRing::Record* EventRing::repeated(const ProtocolEvent& event, uint64_t time
 
 void EventRing::add(const ProtocolEvent& event, uint64_t time_ms, uint64_t count) {
   if (!records_) records_ = std::make_unique<std::vector<Record>>();
-  if (Record* record = repeated(event, time_ms)) {
+  if (Record* record = find_recent_duplicate(event, time_ms)) {
     *record = {event, record->seq, record->first_ms, std::max(record->last_ms, time_ms), record->count + count};
     return;
   }

@@ -30,7 +30,7 @@ class EventRing {
   std::span<const Record> records() const { return records_ ? std::span(*records_) : std::span<Record>(); }
 
  private:
-  Record* repeated(const ProtocolEvent& event, uint64_t time_ms);
+  Record* find_recent_duplicate(const ProtocolEvent& event, uint64_t time_ms);
 
   std::unique_ptr<std::vector<Record>> records_;  // null until the first event
 };

@@ -16,12 +16,12 @@ using LeaderPlaces = std::vector<LeaderPlace>;
 // three times. The gap keeps them from moving back and forth.
 constexpr uint64_t kSharesToDraw = 2, kSharesToKeep = 3;
 
-bool has_at_most_shares(const PlanDraft& draft, uint64_t bytes, uint64_t shares) {
+bool is_within_fair_shares(const PlanDraft& draft, uint64_t bytes, uint64_t shares) {
   return bytes <= shares * (draft.bytes_per_node + draft.options.split_bytes / 2);
 }
 
 // The best place comes first.
-LeaderPlaces places_of(PlanDraft& draft, const RangeCondition& range) {
+LeaderPlaces preferred_leader_places(PlanDraft& draft, const RangeCondition& range) {
   LeaderPlaces places;
   const bool follows = draft.options.balance && !draft.merges_down;
   const NodeCondition* entry =
@@ -49,7 +49,7 @@ bool should_shed_leadership(const PlanDraft& draft, const RangeCondition& range,
          (node.id == range.clients_node || (!node.zone.empty() && node.zone == range.clients_zone));
 }
 
-std::vector<NodeId> fit_copies_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
+std::vector<NodeId> leader_candidates_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
   std::vector<NodeId> nodes;
   for (const NodeId id : range.replicas) {
     if (is_fit_to_lead(draft.node(id)) && place.has(*draft.node(id).is)) nodes.push_back(id);
@@ -57,17 +57,17 @@ std::vector<NodeId> fit_copies_in(PlanDraft& draft, const PlanDraft::Range& rang
   return nodes;
 }
 
-size_t count_copies_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
+size_t count_replicas_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
   return static_cast<size_t>(
       std::ranges::count_if(range.replicas, [&](NodeId id) { return place.has(*draft.node(id).is); }));
 }
 
-bool empties_place(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place,
-                   const PlanDraft::Node& from, const PlanDraft::Node& to) {
-  return place.has(*from.is) && !place.has(*to.is) && count_copies_in(draft, range, place) == 1;
+bool moves_last_replica_from_place(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place,
+                                   const PlanDraft::Node& from, const PlanDraft::Node& to) {
+  return place.has(*from.is) && !place.has(*to.is) && count_replicas_in(draft, range, place) == 1;
 }
 
-std::string wish_text(const LeaderPlace& place) {
+std::string leader_preference_reason(const LeaderPlace& place) {
   switch (place.kind) {
     case LeaderPlace::Kind::kNamedZone: return "its keyspace wants leaders in zone " + std::string(place.zone);
     case LeaderPlace::Kind::kNodeOfClients: return "most of its commands come through " + node_text(place.node);
@@ -94,10 +94,12 @@ bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<
   for (PlanDraft::Node& to : draft.nodes) {
     if (!place.has(*to.is) || !to.takes() || !is_fit_to_lead(to) || !draft.may_move(to)) continue;
     if (!to.keeps_room(kRoomToRelieve) || !to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
-    if (!place.is_named() && !has_at_most_shares(draft, to.bytes + range.is->bytes, kSharesToDraw)) continue;
+    if (!place.is_named() && !is_within_fair_shares(draft, to.bytes + range.is->bytes, kSharesToDraw)) continue;
     for (const NodeId id : range.replicas) {
       PlanDraft::Node& from = draft.node(id);
-      const auto empties = [&](const LeaderPlace& other) { return empties_place(draft, range, other, from, to); };
+      const auto empties = [&](const LeaderPlace& other) {
+        return moves_last_replica_from_place(draft, range, other, from, to);
+      };
       const Crowding crowding = draft.crowding(range, to, &from);
       if (crowding > draft.crowding(range, from, &from) || std::ranges::any_of(places.first(wanted), empties)) continue;
       const std::tuple rank(std::ranges::count_if(places, empties), crowding, to.weight, UINT64_MAX - from.weight);
@@ -108,7 +110,7 @@ bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<
     }
   }
   if (best_from == nullptr || !draft.may_move(*best_from)) return false;
-  draft.move(range, best_from, best_to, wish_text(place));
+  draft.move(range, best_from, best_to, leader_preference_reason(place));
   return true;
 }
 }  // namespace
@@ -119,14 +121,14 @@ bool LeaderPlace::has(const NodeCondition& candidate) const {
 }
 
 LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
-  const LeaderPlaces places = places_of(draft, *range.is);
+  const LeaderPlaces places = preferred_leader_places(draft, *range.is);
   const PlanDraft::Node* present = range.on(range.preferred) ? &draft.node(range.preferred) : nullptr;
   LeaderChoice choice;
   const LeaderPlace* missed = nullptr;  // This is the first named zone that cannot lead the range.
   for (const LeaderPlace& place : places) {
-    choice.nodes = fit_copies_in(draft, range, place);
+    choice.nodes = leader_candidates_in(draft, range, place);
     if (!choice.nodes.empty()) {
-      choice.reason = wish_text(place);
+      choice.reason = leader_preference_reason(place);
       if (missed != nullptr) choice.reason += ", and no node of zone " + std::string(missed->zone) + " can lead it";
       break;
     }
@@ -147,17 +149,17 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
 
 bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node) {
   if (should_shed_leadership(draft, *range.is, *node.is)) return false;
-  for (const LeaderPlace& place : places_of(draft, *range.is)) {
-    if (!fit_copies_in(draft, range, place).empty()) return place.has(*node.is);
+  for (const LeaderPlace& place : preferred_leader_places(draft, *range.is)) {
+    if (!leader_candidates_in(draft, range, place).empty()) return place.has(*node.is);
   }
   return true;
 }
 
 bool strands_leader(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
                     const PlanDraft::Node& to) {
-  return std::ranges::any_of(places_of(draft, *range.is), [&](const LeaderPlace& place) {
-    return (place.is_named() || has_at_most_shares(draft, from.bytes, kSharesToKeep)) &&
-           empties_place(draft, range, place, from, to);
+  return std::ranges::any_of(preferred_leader_places(draft, *range.is), [&](const LeaderPlace& place) {
+    return (place.is_named() || is_within_fair_shares(draft, from.bytes, kSharesToKeep)) &&
+           moves_last_replica_from_place(draft, range, place, from, to);
   });
 }
 
@@ -171,10 +173,10 @@ bool have_clients_apart(const RangeCondition& a, const RangeCondition& b) {
 void plan_copies_for_leaders(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.free()) continue;
-    const LeaderPlaces places = places_of(draft, *range.is);
+    const LeaderPlaces places = preferred_leader_places(draft, *range.is);
     bool has_better = false;
     for (size_t i = 0; i < places.size(); ++i) {
-      if (count_copies_in(draft, range, places[i]) != 0) {
+      if (count_replicas_in(draft, range, places[i]) != 0) {
         has_better = true;
       } else if ((places[i].is_named() || (!has_better && range.is->load != 0)) &&
                  move_replica_to_place(draft, range, places, i)) {

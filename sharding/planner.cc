@@ -32,7 +32,8 @@ PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& rang
 
 // The best destination, if it has a move to spare. A search looks at every node, so a plan stops searching when it has
 // met many busy ones. The next plan follows when their moves end.
-PlanDraft::Node* free_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
+PlanDraft::Node* best_destination_unless_busy(PlanDraft& draft, const PlanDraft::Range& range,
+                                              const PlanDraft::Node* from) {
   if (draft.busy_destinations >= kBusyDestinationsMax) return nullptr;
   PlanDraft::Node* best = best_destination(draft, range, from);
   if (best == nullptr || draft.may_move(*best)) return best;
@@ -68,15 +69,16 @@ void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
   PlanDraft::Node& from = draft.node(*lost);
   const std::string reason = node_text(*lost) + (role == Role::kDead ? " has been silent for too long" : " leaves");
   if (range.replicas.size() > draft.options.copies) return draft.move(range, &from, nullptr, reason);
-  if (PlanDraft::Node* to = free_destination(draft, range, &from)) draft.move(range, &from, to, reason);
+  if (PlanDraft::Node* to = best_destination_unless_busy(draft, range, &from)) draft.move(range, &from, to, reason);
 }
 
-void count_copies(PlanDraft& draft, PlanDraft::Range& range) {
+void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
   const size_t have = range.replicas.size(), wanted = draft.options.copies;
   if (have == wanted) return;
   const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " replicas";
   if (have < wanted) {
-    if (PlanDraft::Node* to = free_destination(draft, range, nullptr)) draft.move(range, nullptr, to, reason);
+    if (PlanDraft::Node* to = best_destination_unless_busy(draft, range, nullptr))
+      draft.move(range, nullptr, to, reason);
   } else if (range.is->healthy) {
     const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
@@ -113,7 +115,7 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
   std::ranges::stable_sort(sharing, std::ranges::greater(), &PlanDraft::Node::weight);
   for (PlanDraft::Node* from : sharing) {
     const Crowding before = draft.crowding(range, *from, from);
-    PlanDraft::Node* to = free_destination(draft, range, from);
+    PlanDraft::Node* to = best_destination_unless_busy(draft, range, from);
     if (to == nullptr || draft.crowding(range, *to, from) >= before || !to->keeps_room(kRoomAfterMove, range.is->bytes))
       continue;
     draft.move(
@@ -206,7 +208,7 @@ void plan_repairs(PlanDraft& draft) {
     if (!cancel_stuck_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);
   }
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!range.busy && range.is->led) count_copies(draft, range);
+    if (!range.busy && range.is->led) plan_replica_count_change(draft, range);
   }
   for (PlanDraft::Range& range : draft.ranges) {
     if (may_repair(draft, range)) repair(draft, range, Role::kLeaving);
@@ -223,7 +225,7 @@ void plan_room(PlanDraft& draft) {
       if (!draft.may_move(from) || from.keeps_room(kRoomToGiveAway) || range->is->bytes == 0) break;
       // A copy on a full disk lags, so its range need not be healthy.
       if (range->busy || !range->is->led || range->is->pinned) continue;
-      PlanDraft::Node* to = free_destination(draft, *range, &from);
+      PlanDraft::Node* to = best_destination_unless_busy(draft, *range, &from);
       if (to == nullptr || !to->keeps_room(kRoomToRelieve) || !to->keeps_room(kRoomAfterMove, range->is->bytes) ||
           draft.crowding(*range, *to, &from) > draft.crowding(*range, from, &from))
         continue;
@@ -250,7 +252,7 @@ void plan_zones(PlanDraft& draft) {
     const size_t mates = crowd(from.is->id).first.zone_mates;
     const size_t unavoidable = (range.replicas.size() - 1) / zones.size();
     if (mates <= unavoidable || !draft.may_move(from)) continue;
-    PlanDraft::Node* to = free_destination(draft, range, &from);
+    PlanDraft::Node* to = best_destination_unless_busy(draft, range, &from);
     if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
     if (!to->keeps_room(kRoomAfterMove, range.is->bytes)) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its replicas");

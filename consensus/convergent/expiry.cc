@@ -21,7 +21,7 @@ Expiries::Expiries(const Versioned& state) {
   }
 }
 
-bool Expiries::Expiry::takes(const Part& value) const {
+bool Expiries::Expiry::applies_to(const Part& value) const {
   if (!concerns(value.type())) return false;
   if (CAIRN_PLANTED("purge-takes-new-counter") && value.is_count()) return holds_for_others;
   if (value.kind != Part::Kind::kText) return holds_for_others && (value.dot < dot || value.written_ms < deadline_ms);
@@ -31,7 +31,7 @@ bool Expiries::Expiry::takes(const Part& value) const {
 uint64_t Expiries::deadline_of(const Part& value) const {
   uint64_t first = 0;
   for (const Expiry& expiry : expiries_) {
-    if (expiry.takes(value) && (first == 0 || expiry.deadline_ms < first)) first = expiry.deadline_ms;
+    if (expiry.applies_to(value) && (first == 0 || expiry.deadline_ms < first)) first = expiry.deadline_ms;
   }
   return first;
 }
@@ -47,12 +47,12 @@ uint64_t Expiries::deadline_of(std::span<const Part> parts) const {
   return last;
 }
 
-bool Expiries::has_taken(const Part& value, uint64_t now_ms) const {
+bool Expiries::has_expired(const Part& value, uint64_t now_ms) const {
   const uint64_t deadline = deadline_of(value);
   return deadline != 0 && deadline <= now_ms;
 }
 
-void Expiries::settle(Versioned& state, uint64_t now_ms, bool closes) const {
+void Expiries::remove_expired(Versioned& state, uint64_t now_ms, bool closes) const {
   if (expiries_.empty()) return;
   std::vector<Stamp> over;
   const uint64_t key_deadline_ms = deadline_of(state.parts);
@@ -71,8 +71,8 @@ void Expiries::settle(Versioned& state, uint64_t now_ms, bool closes) const {
   }
   if (over.empty()) return;
   std::erase_if(state.parts, [&](const Part& part) {
-    return state.voids(part) ||
-           (part.is_value() ? has_taken(part, now_ms) : std::ranges::binary_search(over, part.dot));
+    return state.is_deleted_or_expired(part) ||
+           (part.is_value() ? has_expired(part, now_ms) : std::ranges::binary_search(over, part.dot));
   });
 }
 

@@ -30,10 +30,10 @@ class Expiries {
   uint64_t deadline_of(const Part& value) const;  // Returns when the value expires, or 0 if it never does.
   // Returns when the last of these values expires, or 0 for never.
   uint64_t deadline_of(std::span<const Part> parts) const;
-  bool has_taken(const Part& value, uint64_t now_ms) const;
+  bool has_expired(const Part& value, uint64_t now_ms) const;
   // Removes expired values and finished expiries. If `closes` is true, rule 4 also covers parts that have not arrived
   // yet, which requires the second version of the stored format.
-  void settle(Versioned& state, uint64_t now_ms, bool closes) const;
+  void remove_expired(Versioned& state, uint64_t now_ms, bool closes) const;
 
  private:
   struct Expiry {
@@ -45,7 +45,7 @@ class Expiries {
     bool holds_for_texts = true, holds_for_others = true;
     std::optional<KeyType> type;
     bool concerns(std::optional<KeyType> other) const { return !type || !other || type == other; }
-    bool takes(const Part& value) const;
+    bool applies_to(const Part& value) const;
   };
   std::vector<Expiry> expiries_;  // oldest first
 };

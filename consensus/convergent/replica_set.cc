@@ -36,7 +36,7 @@ bool Quorum::met_by(Nodes nodes) const {
   return std::ranges::all_of(shares_, [&](const Share& s) { return std::popcount(nodes & s.of) >= s.needed; });
 }
 
-bool Quorum::is_helped_by(Nodes nodes, Nodes one) const {
+bool Quorum::gets_closer_with(Nodes nodes, Nodes one) const {
   return std::ranges::any_of(
       shares_, [&](const Share& s) { return (one & s.of & ~nodes) != 0 && std::popcount(nodes & s.of) < s.needed; });
 }

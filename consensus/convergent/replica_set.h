@@ -37,7 +37,7 @@ class Quorum {
   using Nodes = uint32_t;
   bool met_by(Nodes nodes) const;
   bool can_be_met() const { return met_by(~Nodes{0}); }
-  bool is_helped_by(Nodes nodes, Nodes one) const;  // `one` brings `nodes` closer to a quorum
+  bool gets_closer_with(Nodes nodes, Nodes one) const;  // `one` brings `nodes` closer to a quorum
 
  private:
   struct Share {

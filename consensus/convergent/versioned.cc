@@ -17,7 +17,7 @@ void put_stamp(std::string& out, Stamp stamp) {
 }
 Stamp get_stamp(Decoder& in) { return {in.u64(), in.u64()}; }
 
-void note_seen(std::vector<Stamp>& seen, Stamp stamp) {
+void advance_version_vector(std::vector<Stamp>& seen, Stamp stamp) {
   const auto at = std::ranges::lower_bound(seen, stamp.actor, {}, &Stamp::actor);
   if (at == seen.end() || at->actor != stamp.actor) {
     seen.insert(at, stamp);
@@ -66,7 +66,8 @@ Part get_part(Decoder& in, const Versioned& state) {
   }
   const bool in_order = state.parts.empty() ? part.dot >= state.replaced : part.dot > state.parts.back().dot;
   if (part.kind == Part::Kind::kText && !part.name.empty()) in.fail();
-  if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || state.voids(part)) in.fail();
+  if (part.kind > Part::Kind::kExpiry || !in_order || !state.has_seen(part) || state.is_deleted_or_expired(part))
+    in.fail();
   return part;
 }
 }  // namespace
@@ -78,7 +79,7 @@ std::optional<KeyType> Part::type() const {
 }
 
 // A deletion does not remove elements that were added concurrently, so it must not remove their expiry either.
-bool Versioned::voids(const Part& part) const {
+bool Versioned::is_deleted_or_expired(const Part& part) const {
   if (part.kind == Part::Kind::kText) return part.dot <= deleted;
   if (!part.is_value()) return part.written_ms == 0 && part.dot <= deleted;
   const auto type = static_cast<size_t>(part.type().value_or(KeyType::kString));
@@ -86,7 +87,7 @@ bool Versioned::voids(const Part& part) const {
 }
 
 bool Versioned::has_seen(const Part& part) const {
-  if (part.dot <= replaced || voids(part)) return true;
+  if (part.dot <= replaced || is_deleted_or_expired(part)) return true;
   const auto at = std::ranges::lower_bound(seen, part.dot.actor, {}, &Stamp::actor);
   return at != seen.end() && at->actor == part.dot.actor && part.dot.time <= at->time;
 }
@@ -98,7 +99,7 @@ uint64_t Versioned::newest() const {
 }
 
 void Versioned::add(Part part) {
-  note_seen(seen, part.dot);
+  advance_version_vector(seen, part.dot);
   parts.push_back(std::move(part));
 }
 
@@ -128,7 +129,7 @@ void Versioned::expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std:
 Versioned merge(const Versioned& a, const Versioned& b) {
   Versioned out{
       std::max(a.replaced, b.replaced), std::max(a.deleted, b.deleted), a.seen, {}, std::max(a.expired, b.expired)};
-  for (const Stamp& stamp : b.seen) note_seen(out.seen, stamp);
+  for (const Stamp& stamp : b.seen) advance_version_vector(out.seen, stamp);
   std::erase_if(out.seen, [&](Stamp stamp) { return stamp <= out.replaced; });
   if (out.deleted <= out.replaced) out.deleted = {};
   if (out.expired <= out.replaced) out.expired = {};

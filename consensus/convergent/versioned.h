@@ -75,7 +75,8 @@ struct Versioned {
   Stamp expired = {};       // Older values other than strings have expired. See expiry.h.
   std::array<Stamp, kKeyTypes> expired_by_type = {};  // as `expired`, for the values of one KeyType each
 
-  bool voids(const Part& part) const;  // Whether `deleted`, `expired` or `expired_by_type` makes the part obsolete.
+  bool is_deleted_or_expired(
+      const Part& part) const;  // Whether `deleted`, `expired` or `expired_by_type` makes the part obsolete.
   bool has_seen(const Part& part) const;
   uint64_t newest() const;  // Returns the time of the latest stamp.
   // The next three functions require a stamp later than newest().

@@ -116,7 +116,7 @@ void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
   // A slot of another ballot may hold another value than the one that was chosen.
   const LogIndex through = accepted_through();
   told_chosen_ = std::max(told_chosen_, request.commit);
-  learn(std::min(told_chosen_, through));
+  append_chosen_values(std::min(told_chosen_, through));
   if (request.prev_index <= through) return answer_append(from, request, through);
   refuse_append(from, request, through, request.term);
   if (last > request.prev_index && !suspect_) {
@@ -137,7 +137,7 @@ void MultiPaxos::extend_log(const Entry& value) {
 }
 
 // Requires: the log ends with what is chosen, and accepted_ has the chosen values up to there.
-void MultiPaxos::learn(LogIndex up_to) {
+void MultiPaxos::append_chosen_values(LogIndex up_to) {
   if (up_to <= chosen_) return;
   CAIRN_ASSERT_MSG(log_.last_index() == chosen_, "chosen values would follow proposals in the log");
   for (LogIndex i = chosen_.next(); i <= up_to; i = i.next()) extend_log(value_of(accepted_.at(i)));

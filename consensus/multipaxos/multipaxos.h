@@ -38,7 +38,7 @@ class MultiPaxos final : public LeaderLog {
   void accept(Entry slot);
   LogIndex accepted_through();
   void extend_log(const Entry& value);
-  void learn(LogIndex up_to);
+  void append_chosen_values(LogIndex up_to);
   void note_chosen(LogIndex up_to);
 
   // proposer.cc
@@ -53,7 +53,7 @@ class MultiPaxos final : public LeaderLog {
   void leader_committed(LogIndex before) override;
   void prepare_voters();
   void on_promise(NodeId from, const PromiseReply& promise);
-  void pick(const Entry& slot);
+  void keep_highest_ballot_value(const Entry& slot);
   void drop_proposals();
   void propose_again(const std::vector<Entry>& values);
   void on_accepted_ahead(NodeId from, const AcceptedAhead& message);

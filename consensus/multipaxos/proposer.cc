@@ -32,7 +32,7 @@ void MultiPaxos::prepare_voters() {
   }
 }
 
-void MultiPaxos::pick(const Entry& slot) {
+void MultiPaxos::keep_highest_ballot_value(const Entry& slot) {
   if (slot.index <= chosen_) return;
   const auto [at, first] = picks_.try_emplace(slot.index, slot);
   const bool higher = slot.term > at->second.term;
@@ -46,14 +46,14 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
   LogIndex learnt = chosen_;
   for (const Entry& slot : promise.slots) {
     if (slot.index > promise.chosen) {
-      if (!CAIRN_PLANTED("paxos-ignores-promises")) pick(slot);
+      if (!CAIRN_PLANTED("paxos-ignores-promises")) keep_highest_ballot_value(slot);
     } else if (slot.index == learnt.next()) {
       accept(slot);
       learnt = slot.index;
     }
   }
   if (learnt > chosen_) drop_proposals();
-  learn(learnt);
+  append_chosen_values(learnt);
   page->second = promise.more;
   prepare_voters();
   if (promise.more.value == 0) {
@@ -73,7 +73,7 @@ void MultiPaxos::elected() {
   CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends phase 1");
   drop_proposals();
   if (CAIRN_PLANTED("paxos-ignores-own-slots")) accepted_.clear();
-  for (const auto& [index, slot] : accepted_) pick(slot);
+  for (const auto& [index, slot] : accepted_) keep_highest_ballot_value(slot);
   const LogIndex last = picks_.empty() ? chosen_ : picks_.rbegin()->first;
   std::vector<Entry> values;
   for (LogIndex i = chosen_; ballots_say() == VoteResult::kWon;) {

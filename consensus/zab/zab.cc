@@ -17,7 +17,7 @@ void Zab::on_own_message(NodeId from, const Message& message) {
   if (const auto* m = std::get_if<Commit>(&message)) return on_commit(from, *m);
 }
 
-void Zab::show_with_zxid(Step kind, NodeId node, LogIndex index) {
+void Zab::record_event_with_zxid(Step kind, NodeId node, LogIndex index) {
   const Term epoch = log_.term_at(index).value_or(Term{});
   uint64_t counter = index.value == 0 ? 0 : kUnknownCounter;
   if (epoch > log_.start_term()) counter = index.value - log_.last_at_most(index, epoch.prev()).next().value;
@@ -37,7 +37,7 @@ void Zab::ask_for_term(const VoteRequest& claim) {
   left_out_ = discovery_.holder;
   discovery_ = {self_, {claim.term, claim.last_index, claim.last_term, configuration().encode()}, std::nullopt};
   event(Event::Kind::kPhase, {}, claim.last_index, "discovery");
-  show_with_zxid(Step::kDiscovery, {}, claim.last_index);
+  record_event_with_zxid(Step::kDiscovery, {}, claim.last_index);
   send_to_voters(NewEpoch{claim});
 }
 
@@ -47,7 +47,7 @@ void Zab::on_new_epoch(NodeId from, const NewEpoch& message) {
   if (CAIRN_PLANTED("zab-epoch-not-accepted") && ack.term > hard_.term) return send(from, ack);
   if (CAIRN_PLANTED("zab-epoch-given-twice") && ack.term == hard_.term) return send_gated(from, ack);
   if (!give_term(from, message.claim, true)) return;
-  show_with_zxid(Step::kEpochAccepted, from, ack.last_index);
+  record_event_with_zxid(Step::kEpochAccepted, from, ack.last_index);
   CAIRN_PLANTED("zab-epoch-before-sync") ? send(from, ack) : send_gated(from, ack);
 }
 
@@ -97,7 +97,7 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
   CAIRN_ASSERT_MSG(fetched <= std::max(commit_, log_.last_index()), "the log lacks a part of the better history");
   discovery_.fetched = fetched;
   if (fetched >= discovery_.best.last_index) {
-    show_with_zxid(Step::kBetterHistory, from, fetched);
+    record_event_with_zxid(Step::kBetterHistory, from, fetched);
     return synchronize();
   }
   election_deadline_ = now_ + election_wait();
@@ -109,7 +109,7 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
 // The no-op is NEWLEADER. The probes that go with it bring each follower a DIFF, TRUNC or SNAP.
 void Zab::synchronize() {
   event(Event::Kind::kPhase, {}, log_.last_index(), "synchronization");
-  show_with_zxid(Step::kSynchronization, {}, log_.last_index());
+  record_event_with_zxid(Step::kSynchronization, {}, log_.last_index());
   discovery_ = {};
   become_leader();
 }
@@ -121,7 +121,7 @@ void Zab::leader_committed(LogIndex before) {
     event(Event::Kind::kPhase, {}, commit_,
           "broadcast, from zxid " + std::to_string(hard_.term.value) + ":" +
               std::to_string(commit_.value - lead.noop.value));
-    show_with_zxid(Step::kBroadcast, {}, commit_);
+    record_event_with_zxid(Step::kBroadcast, {}, commit_);
   }
   // Under load, skip the COMMIT message, because the next proposal carries the commit index.
   const Instant previous = std::exchange(committed_at_, now_);

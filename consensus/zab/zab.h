@@ -33,7 +33,7 @@ class Zab final : public Raft {
   void on_commit(NodeId from, const Commit& commit);
   void synchronize();
   // Records a diagnostic event with the zxid of the entry at `index`.
-  void show_with_zxid(Step kind, NodeId node, LogIndex index);
+  void record_event_with_zxid(Step kind, NodeId node, LogIndex index);
 
   // A candidate's state during the discovery phase.
   struct Discovery {

@@ -77,7 +77,7 @@ struct NodeAnswer {
   AdminReply reply = {};
 };
 
-AdminReply reply_of_all(const std::vector<NodeAnswer>& answers) {
+AdminReply combine_node_answers(const std::vector<NodeAnswer>& answers) {
   json list = json::array();
   for (const NodeAnswer& answer : answers) {
     const AdminReply& reply = answer.reply;
@@ -119,7 +119,7 @@ void AdminForwarder::forward(Errand errand, AdminDone done) {
   }
   sources_.range_executor->post(
       [this, errand = std::make_shared<const Errand>(std::move(errand)), done = std::move(done)] {
-        errand->destination.is_all() ? ask_all(errand, done) : ask_one(errand, done);
+        errand->destination.is_all() ? forward_to_all_nodes(errand, done) : forward_to_named_node(errand, done);
       });
 }
 
@@ -127,7 +127,7 @@ void AdminForwarder::forward_to(NodeId node, AdminRequest request, AdminDone don
   forward({std::move(request), nullptr, {std::to_string(node.value)}, RealClock().now()}, std::move(done));
 }
 
-void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::forward_to_named_node(const ErrandPointer& errand, const AdminDone& done) {
   const Directory& directory = sources_.node->directory();
   auto node = node_named(directory, errand->destination.node, errand->destination.field());
   if (!node) {
@@ -137,14 +137,14 @@ void AdminForwarder::ask_one(const ErrandPointer& errand, const AdminDone& done)
   const auto is_down = [&](const PeerView& peer) { return peer.record.id == *node && !peer.reachable; };
   if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
     return done(node_is_down(*node));
-  ask(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
+  send_to_node(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
     if (errand->destination.in_query) add_node_to_link_headers(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
     done(std::move(reply));
   });
 }
 
-void AdminForwarder::ask_all(const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const AdminDone& done) {
   struct Gathering {
     std::vector<NodeAnswer> answers;
     size_t missing = 0, bytes = 0;
@@ -163,13 +163,13 @@ void AdminForwarder::ask_all(const ErrandPointer& errand, const AdminDone& done)
         if (all->bytes + reply.body.size() > kAllAnswersBytesMax) reply = answer_too_large();
         all->bytes += reply.body.size();
         all->answers[i].reply = std::move(reply);
-        if (--all->missing == 0) done(reply_of_all(all->answers));
+        if (--all->missing == 0) done(combine_node_answers(all->answers));
       });
     };
     // A node that is known to be down must not delay the answers of the others.
     const NodeId id = members[i].record.id;
     if (members[i].reachable || id == sources_.node->identity().node) {
-      ask(members[i].record, errand, gather);
+      send_to_node(members[i].record, errand, gather);
     } else {
       gather(node_is_down(id));
     }
@@ -182,7 +182,7 @@ bool AdminForwarder::would_expose_secret(const NodeRecord& node, const Errand& e
          !config::is_loopback(node.addresses.peer) && has_secret_in_body(errand.route, errand.request);
 }
 
-void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
   // The HTTP server may have given up on the request, and its caller may have repeated it.
   const Duration limit = handle_limit_of(errand->request), spent = RealClock().now() - errand->arrived;
   if (spent + 2 * kAnswerMargin >= limit)
@@ -214,7 +214,8 @@ void AdminForwarder::ask(const NodeRecord& node, const ErrandPointer& errand, co
 }
 
 // Makes the checks that this node's admin port would have made before authentication, had the request come directly.
-std::optional<Problem> AdminForwarder::refuse_call(const std::optional<ForwardedRequest>& forwarded) const {
+std::optional<Problem> AdminForwarder::problem_with_forwarded_request(
+    const std::optional<ForwardedRequest>& forwarded) const {
   if (!forwarded)
     return Problem{.status = 501, .detail = "the node cannot read the request", .hint = std::string(kAskDirectly)};
   if (forwarded->cluster != sources_.node->identity().cluster)
@@ -238,7 +239,8 @@ std::optional<Problem> AdminForwarder::refuse_call(const std::optional<Forwarded
 
 void AdminForwarder::serve_forwarded_request(std::string_view bytes, Transport::CallDone done) {
   auto forwarded = ForwardedRequest::decode(bytes);
-  if (const auto refused = refuse_call(forwarded)) return done(encode_forwarded_reply(refused->reply()));
+  if (const auto refused = problem_with_forwarded_request(forwarded))
+    return done(encode_forwarded_reply(refused->reply()));
   const uint64_t call = ++last_call_;
   served_.emplace(call, std::move(done));
   // Free the request's slot after a timeout, in case its handler never answers.

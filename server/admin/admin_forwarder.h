@@ -46,12 +46,12 @@ class AdminForwarder {
 
  private:
   using ErrandPointer = std::shared_ptr<const Errand>;
-  void ask_one(const ErrandPointer& errand, const AdminDone& done);
-  void ask_all(const ErrandPointer& errand, const AdminDone& done);
-  void ask(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
+  void forward_to_named_node(const ErrandPointer& errand, const AdminDone& done);
+  void forward_to_all_nodes(const ErrandPointer& errand, const AdminDone& done);
+  void send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
   bool would_expose_secret(const NodeRecord& node, const Errand& errand) const;
   void serve_forwarded_request(std::string_view bytes, Transport::CallDone done);
-  std::optional<Problem> refuse_call(const std::optional<ForwardedRequest>& forwarded) const;
+  std::optional<Problem> problem_with_forwarded_request(const std::optional<ForwardedRequest>& forwarded) const;
 
   const AdminSources& sources_;
   const AdminLogins& logins_;

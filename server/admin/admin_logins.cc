@@ -50,14 +50,14 @@ std::string from_base64(std::string_view text) {
 WrongLogin wrong_password() { return {"the user or the password is wrong, or the user is off"}; }
 
 // Only stored passwords count: neither `nopass` nor `requirepass` opens this API.
-Identified by_password_hash(const acl::UserTable::Pointer& user, const std::string& hash) {
+Identified identify_by_password_hash(const acl::UserTable::Pointer& user, const std::string& hash) {
   if (user == nullptr) return std::unexpected(wrong_password());
   const auto is_it = [&](const std::string& known) { return acl::same_hash(known, hash); };
   if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled) return caller_for(user, Proof::kPassword);
   return std::unexpected(WrongLogin{wrong_password().why, user->name});
 }
 
-Identified by_password(std::string_view encoded, const acl::UserTable& table) {
+Identified identify_by_password(std::string_view encoded, const acl::UserTable& table) {
   const std::string pair = from_base64(encoded);
   Identified caller = std::unexpected(wrong_password());
   // Names may have colons too.
@@ -65,12 +65,12 @@ Identified by_password(std::string_view encoded, const acl::UserTable& table) {
        colon = pair.find(':', colon + 1)) {
     const auto user = table.find(std::string_view(pair).substr(0, colon));
     if (user == nullptr && colon != pair.find(':')) continue;
-    caller = by_password_hash(user, acl::hash_of_secret(std::string_view(pair).substr(colon + 1)));
+    caller = identify_by_password_hash(user, acl::hash_of_secret(std::string_view(pair).substr(colon + 1)));
   }
   return caller;
 }
 
-Identified by_token_hash(const std::string& hash, const acl::UserTable& table, uint64_t wall_ms) {
+Identified identify_by_token_hash(const std::string& hash, const acl::UserTable& table, uint64_t wall_ms) {
   for (const auto& [name, user] : table.users()) {
     for (const acl::Token& token : user->tokens) {
       if (!acl::same_hash(token.hash, hash)) continue;
@@ -89,12 +89,12 @@ Identified identify(const AdminRequest& request, const acl::UserTable& table, co
   const HashedLogin login = hashed_login_of(request);
   if (!acl::has_roles(table))
     return login.kind == Kind::kNone ? Identified() : std::unexpected(WrongLogin{"the token is wrong"});
-  if (login.kind == Kind::kToken) return by_token_hash(login.hash, table, RealClock().wall_ms());
+  if (login.kind == Kind::kToken) return identify_by_token_hash(login.hash, table, RealClock().wall_ms());
   if (login.kind == Kind::kPassword) {
     if (!request.tls && !request.from_loopback)
       return std::unexpected(WrongLogin{"a password is taken only over TLS or loopback"});
-    return request.login ? by_password_hash(table.find(login.user), login.hash)
-                         : by_password(credentials_of(request, "basic").value_or(""), table);
+    return request.login ? identify_by_password_hash(table.find(login.user), login.hash)
+                         : identify_by_password(credentials_of(request, "basic").value_or(""), table);
   }
   if (request.certificate_name.empty() || (tls != nullptr && !tls->settings().admin_user_is_cn)) return Caller{};
   const auto user = table.find(request.certificate_name);
@@ -145,12 +145,13 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
                         Admitted done) const {
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = table();
-  if (route == nullptr || last->version() == 0 || is_by_admin_token(*request)) return decide(*admission, last, false);
+  if (route == nullptr || last->version() == 0 || is_by_admin_token(*request))
+    return decide_access(*admission, last, false);
   // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
   if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      decide(*admission, table(), false);
+      decide_access(*admission, table(), false);
     });
   }
   sources_.range_executor->post([this, admission] { await_users(admission); });
@@ -166,11 +167,11 @@ void AdminLogins::await_users(const std::shared_ptr<Admission>& admission) const
   }
   sources_.admin_executor->post([this, admission, outdated = standing == kAsking || standing == kOutdated] {
     if (admission->limit != 0) sources_.admin_executor->cancel(admission->limit);
-    decide(*admission, table(), outdated);
+    decide_access(*admission, table(), outdated);
   });
 }
 
-void AdminLogins::decide(Admission& admission, const Table& table, bool outdated) const {
+void AdminLogins::decide_access(Admission& admission, const Table& table, bool outdated) const {
   const Admitted done = std::exchange(admission.done, nullptr);
   if (!done) return;
   const AdminRequest& request = *admission.request;
@@ -180,14 +181,14 @@ void AdminLogins::decide(Admission& admission, const Table& table, bool outdated
       is_by_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin} : identify(request, *table, sources_.tls);
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
-    if (!caller) note_refusal(sources_, request, caller.error().user, "auth", "admin-api");
+    if (!caller) record_denied_request(sources_, request, caller.error().user, "auth", "admin-api");
     const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
     return done(std::unexpected(login_needed(why, with_roles)));
   }
   if (outdated) return done(std::unexpected(users_outdated()));
   const Access needed = admission.needed;
   if (caller->role < needed) {
-    note_refusal(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
+    record_denied_request(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
     return done(
         std::unexpected(Problem{.status = 403,
                                 .detail = fmt::format("this needs the role {}, and '{}' has {}", to_string(needed),
@@ -263,8 +264,8 @@ void audit(const AdminSources& sources, const AdminRequest& request, std::string
   if (sources.audit) sources.audit({action, name_of(request.caller), request.peer_host, object, "ok"}, false);
 }
 
-void note_refusal(const AdminSources& sources, const AdminRequest& request, std::string user, std::string reason,
-                  std::string object) {
+void record_denied_request(const AdminSources& sources, const AdminRequest& request, std::string user,
+                           std::string reason, std::string object) {
   const bool login = reason == "auth";
   if (sources.audit) {
     sources.audit({login ? "login" : "denial", user, request.peer_host, login ? object : reason + " " + object,

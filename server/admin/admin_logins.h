@@ -35,7 +35,7 @@ class AdminLogins {
   Table table() const;
   bool is_by_admin_token(const AdminRequest& request) const;
   void await_users(const std::shared_ptr<Admission>& admission) const;
-  void decide(Admission& admission, const Table& table, bool outdated) const;
+  void decide_access(Admission& admission, const Table& table, bool outdated) const;
 
   const AdminSources& sources_;
   const HttpGuard& guard_;
@@ -52,7 +52,7 @@ std::string name_of(const Caller& caller);
 std::string audited_text(const AdminRequest& request, const Route* route);
 void audit(const AdminSources& sources, const AdminRequest& request, std::string_view action, std::string_view object);
 // Notes a refused request in ACL LOG, the metrics and the audit log. `reason` is "auth" for a failed login.
-void note_refusal(const AdminSources& sources, const AdminRequest& request, std::string user, std::string reason,
-                  std::string object);
+void record_denied_request(const AdminSources& sources, const AdminRequest& request, std::string user,
+                           std::string reason, std::string object);
 
 }  // namespace cairn::server

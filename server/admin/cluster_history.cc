@@ -54,7 +54,7 @@ ClusterHistory::Figures ClusterHistory::Work::figures() const {
           .disk_bytes = disk_bytes};
 }
 
-void ClusterHistory::Member::take(const NodeFacts& facts) {
+void ClusterHistory::Member::add_load_report(const NodeFacts& facts) {
   if (!facts.load || facts.load == counters) {
     ++silent_looks;
     return;
@@ -110,7 +110,7 @@ void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<No
   std::set<NodeId> missing;
   for (const auto& [node, facts] : members) {
     Member& member = members_[node];
-    if (facts) member.take(*facts);
+    if (facts) member.add_load_report(*facts);
     if (!facts || member.silent_looks > silent_looks_borne) member.work.reset();
     // A node that has just joined is not missing while its first report is on its way.
     const bool is_newcomer = ++member.looks <= silent_looks_borne + 1 && !member.counters && latest() != nullptr;

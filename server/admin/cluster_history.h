@@ -67,7 +67,7 @@ class ClusterHistory {
     std::optional<Work> work;           // What it did between its last two reports.
     size_t silent_looks = 0;            // The number of samples since `counters` last changed.
     size_t looks = 0;                   // The number of samples since the node became known as a member.
-    void take(const NodeFacts& facts);
+    void add_load_report(const NodeFacts& facts);
   };
   struct OpenPoint {
     Instant at = 0;

@@ -26,14 +26,14 @@ std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const ac
   std::vector<std::string_view> argv(command.words.begin(), command.words.end());
   const Invocation asked = look_up(argv);
   CAIRN_ASSERT(asked.known() && asked.has_arity());
-  std::optional<acl::Denial> denial = authorize_among(choices, user->selectors, asked, selected);
+  std::optional<acl::Denial> denial = find_denial_in_keyspaces(choices, user->selectors, asked, selected);
   for (const KeyspaceChoices::Rule& rule : choices.rules) {
     if (denial || !command.writes_any_key || !rule.prefix.starts_with(command.words[1])) continue;
     argv[1] = rule.prefix;
-    denial = authorize_among(choices, user->selectors, asked, selected);
+    denial = find_denial_in_keyspaces(choices, user->selectors, asked, selected);
   }
   const auto writes_all = [&](const acl::Selector& one) {
-    return one.allows_prefix({}, acl::kWrites) && !authorize_among(choices, {&one, 1}, asked, selected);
+    return one.allows_prefix({}, acl::kWrites) && !find_denial_in_keyspaces(choices, {&one, 1}, asked, selected);
   };
   if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
     denial = {acl::Denial::Reason::kKey, "*"};
@@ -42,7 +42,7 @@ std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const ac
 
 }  // namespace
 
-std::optional<Problem> refuse_without_token(const AdminSources& sources, const RouteCall& call) {
+std::optional<Problem> problem_if_token_required(const AdminSources& sources, const RouteCall& call) {
   const Caller& caller = call.request.caller;
   if (caller.proof != Caller::Proof::kNone) return std::nullopt;
   if (caller.users_outdated) return users_outdated();
@@ -52,26 +52,26 @@ std::optional<Problem> refuse_without_token(const AdminSources& sources, const R
                  .hint = "Set admin.token, and send it as the bearer token."};
 }
 
-std::optional<Problem> refuse_by_rules(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
-                                       const EquivalentCommand& command) {
-  if (auto refused = refuse_without_token(sources, call)) return refused;
+std::optional<Problem> problem_if_acl_denies(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
+                                             const EquivalentCommand& command) {
+  if (auto refused = problem_if_token_required(sources, call)) return refused;
   const acl::User* user = acl_user_of(sources, call.request.caller);
   const std::optional<acl::Denial> denial = denial_by_rules(sources, user, keyspace, command);
   if (!denial) return std::nullopt;
-  note_refusal(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
+  record_denied_request(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
   return Problem{.status = 403,
                  .detail = denial->dry_run_reply(),
                  .hint = "The rules of the user must allow " + command.words.front() + " there."};
 }
 
-bool rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
-                 const EquivalentCommand& command) {
-  return !refuse_without_token(sources, call) &&
+bool acl_rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
+                     const EquivalentCommand& command) {
+  return !problem_if_token_required(sources, call) &&
          !denial_by_rules(sources, acl_user_of(sources, call.request.caller), keyspace, command);
 }
 
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
-  if (refuse_without_token(sources, call)) return false;
+  if (problem_if_token_required(sources, call)) return false;
   const acl::User* user = acl_user_of(sources, call.request.caller);
   return user == nullptr || std::ranges::any_of(user->selectors, [](const acl::Selector& one) {
            return !one.databases() && one.allows_prefix({}, acl::kReads);
@@ -84,17 +84,18 @@ Problem problem_of(const Error& error) {
   return {.status = error.code == ErrorCode::kInvalidArgument ? 400U : 503U, .detail = error.message};
 }
 
-void open_series(const AdminSources& sources, const CallPointer& call, EquivalentCommand command, const AdminDone& done,
-                 std::function<void(KeyspaceId)> use) {
-  if (const auto refused = refuse_without_token(sources, *call)) return done(refused->reply());
+void open_series_keyspace(const AdminSources& sources, const CallPointer& call, EquivalentCommand command,
+                          const AdminDone& done, std::function<void(KeyspaceId)> use) {
+  if (const auto refused = problem_if_token_required(sources, *call)) return done(refused->reply());
   sources.node->series().open(*call->text("name"), [&sources, call, command = std::move(command), done,
                                                     use = std::move(use)](const Result<KeyspaceId>& keyspace) {
-    const auto refused = keyspace ? refuse_by_rules(sources, *call, *keyspace, command) : problem_of(keyspace.error());
+    const auto refused =
+        keyspace ? problem_if_acl_denies(sources, *call, *keyspace, command) : problem_of(keyspace.error());
     refused ? done(refused->reply()) : use(*keyspace);
   });
 }
 
-std::vector<Answer> series_answers(Answer success) {
+std::vector<Answer> documented_series_responses(Answer success) {
   return {success,
           {403, kProblemJson, "Problem", "The user may not, or clients need a password and the API none"},
           {404, kProblemJson, "Problem", "No such keyspace or series"},

@@ -38,7 +38,7 @@ void MemberStatusHistory::start() {
     self->s_.range_executor->post([weak, host = host_facts(self->s_.node->data_dir())] {
       const auto self = weak.lock();
       if (!self) return;
-      self->look(host);
+      self->sample_members(host);
       self->s_.admin_executor->post([weak] {
         if (const auto self = weak.lock()) self->start();
       });
@@ -62,7 +62,7 @@ LoadFacts MemberStatusHistory::own_load() const {
   return load;
 }
 
-void MemberStatusHistory::look(const HostFacts& host) {
+void MemberStatusHistory::sample_members(const HostFacts& host) {
   NodeAdmin& node = *s_.node;
   const Instant now = node.now();
   const uint64_t commands = s_.stats->commands.get();
@@ -103,7 +103,7 @@ void MemberStatusHistory::look(const HostFacts& host) {
   if (!members.empty()) load_.record(now, members, node.report_of(node.identity().node).longest_interval);
 }
 
-HistoryCopy MemberStatusHistory::copy_of_load(size_t span) const {
+HistoryCopy MemberStatusHistory::load_history_snapshot(size_t span) const {
   HistoryCopy copy{load_.points(span), std::nullopt, s_.node->now(), s_.node->wall_ms()};
   if (load_.latest() != nullptr) copy.latest = *load_.latest();
   return copy;

@@ -30,9 +30,9 @@ class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHist
   // Starts checking the members' status every kPeriod. Call this before the event loops run, or on the admin thread.
   void start();
 
-  void look(const HostFacts& host);
+  void sample_members(const HostFacts& host);
   const NodeFacts& own() const { return own_; }
-  HistoryCopy copy_of_load(size_t span) const;  // `span` is an index into ClusterHistory::kSpans.
+  HistoryCopy load_history_snapshot(size_t span) const;  // `span` is an index into ClusterHistory::kSpans.
   // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
   // has not been since this node started.
   std::optional<uint64_t> down_since_ms(NodeId node) const;

@@ -8,7 +8,7 @@
 
 namespace cairn::server::backup {
 namespace {
-Error unreadable(const Error& error) { return {ErrorCode::kUnavailable, error.message}; }
+Error as_unavailable_error(const Error& error) { return {ErrorCode::kUnavailable, error.message}; }
 }  // namespace
 
 BackupUploader::BackupUploader() : fs_(storage::make_real_file_system()) {}
@@ -21,9 +21,9 @@ void BackupUploader::forget_deleted_files() {
   });
 }
 
-Result<SavedCensus> BackupUploader::census_of(RangeId range, const std::string& descriptor,
-                                              const storage::TabletImage& image,
-                                              const std::function<Result<SavedCensus>()>& take) {
+Result<SavedCensus> BackupUploader::cached_census(RangeId range, const std::string& descriptor,
+                                                  const storage::TabletImage& image,
+                                                  const std::function<Result<SavedCensus>()>& take) {
   Counted fresh;
   for (const storage::TabletImage::File& file : image.files()) fresh.paths.push_back(file.path);
   fresh.shape = image.manifest(std::vector<uint64_t>(fresh.paths.size())) + descriptor;
@@ -36,10 +36,10 @@ Result<SavedCensus> BackupUploader::census_of(RangeId range, const std::string& 
 
 Result<std::string> BackupUploader::read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const {
   const auto opened = fs_->open(path, storage::OpenMode::kRead);
-  if (!opened) return unreadable(opened.error());
+  if (!opened) return as_unavailable_error(opened.error());
   std::string bytes = unfilled_string(file.chunk_bytes(chunk));
   const Result<size_t> read = (*opened)->read_at(chunk * kChunkBytes, bytes);
-  if (!read) return unreadable(read.error());
+  if (!read) return as_unavailable_error(read.error());
   if (*read != bytes.size()) return Error{ErrorCode::kUnavailable, path + " is too short"};
   return bytes;
 }
@@ -47,7 +47,7 @@ Result<std::string> BackupUploader::read_chunk(const std::string& path, const Sa
 Result<BackupUploader::Known> BackupUploader::hash_chunks(const Store& store, const storage::TabletImage& image,
                                                           size_t number, const std::string& path,
                                                           SavedFile file) const {
-  if (const Result<void> sound = image.check(number); !sound) return unreadable(sound.error());
+  if (const Result<void> sound = image.check(number); !sound) return as_unavailable_error(sound.error());
   Known known{std::move(file)};
   storage::FileHash hash;
   for (size_t chunk = 0; chunk * kChunkBytes < known.file.bytes; ++chunk) {
@@ -61,9 +61,10 @@ Result<BackupUploader::Known> BackupUploader::hash_chunks(const Store& store, co
   return known;
 }
 
-Result<SavedRange> BackupUploader::go_through(const Store& store, RangeId range, const storage::TabletImage& image,
-                                              Listing& present, const std::set<std::string>& condemned,
-                                              const Lacking& lacking) {
+Result<SavedRange> BackupUploader::for_each_missing_chunk(const Store& store, RangeId range,
+                                                          const storage::TabletImage& image, Listing& present,
+                                                          const std::set<std::string>& condemned,
+                                                          const Lacking& lacking) {
   SavedRange saved{range, {}, {}};
   std::vector<uint64_t> hashes;
   for (const storage::TabletImage::File& file : image.files()) {
@@ -76,7 +77,7 @@ Result<SavedRange> BackupUploader::go_through(const Store& store, RangeId range,
     std::vector<std::string>& names = saved.files.emplace_back(known.file).chunks;
     for (size_t chunk = 0; chunk < known.file.chunks.size(); ++chunk) {
       const uint64_t bytes = store.stored_bytes(known.file.chunk_bytes(chunk));
-      names[chunk] = usable_name(names[chunk], condemned);
+      names[chunk] = chunk_name_safe_from_deletion(names[chunk], condemned);
       if (std::exchange(present[names[chunk]], bytes) == bytes) continue;
       CAIRN_TRY_VOID(lacking(names[chunk], bytes, [&]() -> Result<std::string> {
         Result<std::string> read = read_chunk(file.path, known.file, chunk);

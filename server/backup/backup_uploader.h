@@ -19,17 +19,18 @@ class BackupUploader {
   ~BackupUploader();
   void forget_deleted_files();
 
-  // go_through() calls `lacking` for each chunk of the image that is not in `present`, with a function that reads the
-  // chunk. It adds the chunk to `present`.
+  // for_each_missing_chunk() calls `lacking` for each chunk of the image that is not in `present`, with a function that
+  // reads the chunk. It adds the chunk to `present`.
   using Lacking = std::function<Result<void>(const std::string& name, uint64_t bytes,
                                              const std::function<Result<std::string>()>& read)>;
-  Result<SavedRange> go_through(const Store& store, RangeId range, const storage::TabletImage& image, Listing& present,
-                                const std::set<std::string>& condemned, const Lacking& lacking);
+  Result<SavedRange> for_each_missing_chunk(const Store& store, RangeId range, const storage::TabletImage& image,
+                                            Listing& present, const std::set<std::string>& condemned,
+                                            const Lacking& lacking);
 
   // Returns the census (key count and digest) of a range. It calls `take` only if the range's files or descriptor have
   // changed since its last census.
-  Result<SavedCensus> census_of(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
-                                const std::function<Result<SavedCensus>()>& take);
+  Result<SavedCensus> cached_census(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
+                                    const std::function<Result<SavedCensus>()>& take);
 
  private:
   struct Counted {

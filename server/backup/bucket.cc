@@ -207,7 +207,7 @@ class BucketObjects final : public ObjectStore {
                                       (reply->status == 400 && element(reply->body, "Code") == "RequestTimeout")
                                 : reply.error().code == ErrorCode::kUnavailable;
       if (!passes || tries == kBucketTries) return reply;
-      CAIRN_TRY_VOID(rest(kFirstPauseMs << (tries - 1U), go_on_));
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kFirstPauseMs << (tries - 1U), go_on_));
     }
   }
 

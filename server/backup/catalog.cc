@@ -59,7 +59,7 @@ std::set<std::string> chunks_of(const Manifest& manifest) {
   return chunks;
 }
 
-std::string noted_damage(const Manifest& manifest, const Listing& notes) {
+std::string recorded_corruption_text(const Manifest& manifest, const Listing& notes) {
   for (const std::string& chunk : chunks_of(manifest)) {
     if (notes.contains(chunk)) return fmt::format("chunks/{} is missing, corrupt or archived", chunk);
   }
@@ -87,7 +87,7 @@ Result<std::vector<std::string>> find_garbage(const Store& store, const std::str
   CAIRN_TRY(const Listing present, store.objects().list(folder));
   std::vector<std::string> garbage;
   for (const auto& [name, size] : present) {
-    if (!is_own_name(name) || needed.contains(name)) continue;
+    if (!is_cairn_object_name(name) || needed.contains(name)) continue;
     garbage.push_back(name);
     bytes += size != kArchivedObject ? size : 0;
   }
@@ -95,8 +95,8 @@ Result<std::vector<std::string>> find_garbage(const Store& store, const std::str
 }
 
 // No backup relies on the objects of such a folder, so a late removal does no harm.
-Result<void> clear_folder(const Store& store, const std::string& folder, const std::set<std::string>& needed,
-                          uint64_t& bytes) {
+Result<void> remove_unneeded_objects(const Store& store, const std::string& folder, const std::set<std::string>& needed,
+                                     uint64_t& bytes) {
   CAIRN_TRY(const std::vector<std::string> garbage, find_garbage(store, folder, needed, bytes));
   for (const std::string& name : garbage) {
     CAIRN_TRY_VOID(store.go_on()());
@@ -130,7 +130,7 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
     if (manifest) {
       Summary& summary = all.emplace_back(summary_of(*manifest));
       summary.manifest_bytes = unknown.at(id);
-      summary.chunk_damage = noted_damage(*manifest, notes);
+      summary.chunk_damage = recorded_corruption_text(*manifest, notes);
     } else if (const ErrorCode code = manifest.error().code;
                code == ErrorCode::kCorruption || code == ErrorCode::kUnsupported) {
       all.push_back({.id = id, .manifest_damage = manifest.error().message});
@@ -168,12 +168,12 @@ Result<std::optional<Manifest>> previous_backup(const Store& store, const std::s
   return std::optional<Manifest>();
 }
 
-Result<void> remove_parts(const Store& store) {
+Result<void> remove_partial_manifests(const Store& store) {
   uint64_t freed = 0;
-  return clear_folder(store, "parts", {}, freed);
+  return remove_unneeded_objects(store, "parts", {}, freed);
 }
 
-Result<uint64_t> sweep(const Store& store) {
+Result<uint64_t> remove_unreferenced_objects(const Store& store) {
   CAIRN_TRY(const Listing backups, store.objects().list("backups"));
   std::set<std::string> needed;
   const auto add = [&](const std::string& name, const Result<std::string>& document) -> Result<void> {
@@ -184,7 +184,7 @@ Result<uint64_t> sweep(const Store& store) {
   CAIRN_TRY_VOID(store.get_each(manifests_in(backups), add));
   uint64_t freed = 0;
   for (const std::string folder : {"parts", "drafts", "damaged"})
-    CAIRN_TRY_VOID(clear_folder(store, folder, needed, freed));
+    CAIRN_TRY_VOID(remove_unneeded_objects(store, folder, needed, freed));
   CAIRN_TRY(const std::vector<std::string> chunks, find_garbage(store, "chunks", needed, freed));
   CAIRN_TRY_VOID(store.remove_chunks(chunks));
   return freed;

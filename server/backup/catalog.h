@@ -39,9 +39,9 @@ Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
 Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id);
 
 // Removes the partial manifests that nodes exchange through the store during a backup. Requires: no other job runs.
-Result<void> remove_parts(const Store& store);
+Result<void> remove_partial_manifests(const Store& store);
 // Removes the chunks that no manifest names, and what earlier backup jobs have left in the store. Returns the number of
 // bytes freed. Requires: no other job runs.
-Result<uint64_t> sweep(const Store& store);
+Result<uint64_t> remove_unreferenced_objects(const Store& store);
 
 }  // namespace cairn::server::backup

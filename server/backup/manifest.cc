@@ -27,7 +27,7 @@ void fields(Io& io, StoredManifest& m) {
 
 // Validates a manifest entry, because its names are used as file paths and object keys.
 bool is_valid_saved_file(const SavedFile& file) {
-  return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_own_name) &&
+  return !file.name.empty() && !file.name.contains('/') && std::ranges::all_of(file.chunks, is_cairn_object_name) &&
          file.chunks.size() == file.bytes / kChunkBytes + (file.bytes % kChunkBytes != 0 ? 1 : 0);
 }
 
@@ -112,7 +112,7 @@ Result<Manifest> Manifest::find(const Store& store, const std::string& id) {
     return Error{ErrorCode::kInvalidArgument, only_skipped_backups_text(ids.back())};
   }
   Result<Manifest> found = is_backup_id(id) ? read(store, "backups/" + id) : none;
-  if (!found && found.error().code == ErrorCode::kCorruption) store.note_damage(id);
+  if (!found && found.error().code == ErrorCode::kCorruption) store.mark_as_corrupt(id);
   return !found && found.error().code == ErrorCode::kNotFound ? none : std::move(found);
 }
 
@@ -125,7 +125,7 @@ std::string only_skipped_backups_text(std::string_view newest_id) {
 
 // A listing does not show whether an archived chunk is readable, so such chunks are read.
 Result<void> Manifest::check_present(const Store& store) const {
-  CAIRN_TRY(const Listing present, store.sound_chunks());
+  CAIRN_TRY(const Listing present, store.list_intact_chunks());
   for (const SavedRange& saved : ranges) {
     for (const SavedFile& file : saved.files) {
       for (size_t at = 0; at < file.chunks.size(); ++at) {
@@ -137,7 +137,7 @@ Result<void> Manifest::check_present(const Store& store) const {
           if (thawed) continue;
           return with_context(thawed.error(), "backup " + id);
         }
-        store.note_damage(file.chunks[at]);
+        store.mark_as_corrupt(file.chunks[at]);
         return Error{ErrorCode::kCorruption, fmt::format("backup {}: chunks/{} of range {} is missing or corrupt", id,
                                                          file.chunks[at], saved.range.value)};
       }
@@ -146,12 +146,12 @@ Result<void> Manifest::check_present(const Store& store) const {
   return {};
 }
 
-bool is_own_name(std::string_view name) {
+bool is_cairn_object_name(std::string_view name) {
   return name.find_first_not_of("0123456789abcdef-") == std::string_view::npos;
 }
 
 bool is_backup_id(std::string_view text) {
-  return text.size() > kIdTimeBytes && text.size() <= kIdBytesMax && is_own_name(text);
+  return text.size() > kIdTimeBytes && text.size() <= kIdBytesMax && is_cairn_object_name(text);
 }
 
 bool is_older_backup(std::string_view id, std::string_view other_id) {

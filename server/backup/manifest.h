@@ -34,6 +34,6 @@ std::string only_skipped_backups_text(std::string_view newest_id);  // The error
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
 // Whether Cairn may have made an object of this name. Cairn leaves all other objects in a store's folders alone.
-bool is_own_name(std::string_view name);
+bool is_cairn_object_name(std::string_view name);
 
 }  // namespace cairn::server::backup

@@ -105,7 +105,7 @@ Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path) {
   return std::unique_ptr<ObjectStore>(std::make_unique<DirectoryObjects>(path));
 }
 
-Result<void> rest(uint64_t ms, const GoOn& go_on) {
+Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& go_on) {
   constexpr uint64_t kLookMs = 50;
   for (; ms > 0; ms -= std::min(ms, kLookMs)) {
     CAIRN_TRY_VOID(go_on());

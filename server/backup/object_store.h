@@ -58,7 +58,7 @@ Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store
                                                  const config::BackupSettings& settings, const Clock& clock,
                                                  GoOn go_on);
 
-Result<void> rest(uint64_t ms, const GoOn& go_on);
+Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& go_on);
 Result<std::string> read_small_file(const std::string& path);  // Returns its text without a byte order mark.
 
 }  // namespace cairn::server::backup

@@ -38,14 +38,14 @@ class CheckedSink final : public transfer::Sink {
   const GoOn& go_on_;
 };
 
-Result<std::string> verdict_on(const Manifest& manifest, const Census& census, const std::string& done) {
+Result<std::string> verification_result(const Manifest& manifest, const Census& census, const std::string& done) {
   if (census.unreadable == 0) return fmt::format("backup {} is sound: {}", manifest.id, done);
   return Error{ErrorCode::kCorruption,
                fmt::format("backup {} lacks {}. All else is sound: {}", manifest.id, census.unreadable_text(), done)};
 }
 
-Result<std::string> read_keys(const Store& store, const Manifest& manifest, const std::string& scratch,
-                              const Progress& progress) {
+Result<std::string> verify_by_reading_keys(const Store& store, const Manifest& manifest, const std::string& scratch,
+                                           const Progress& progress) {
   BackupReader reader(
       manifest, scratch, [&](const std::string& name) { return store.get_chunk(name); }, store.go_on());
   CAIRN_TRY(const Directory directory, reader.directory());
@@ -54,12 +54,12 @@ Result<std::string> read_keys(const Store& store, const Manifest& manifest, cons
   uint64_t done = 0;
   for (const CutPart& part : manifest.cut.parts) {
     if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace) {
-      CAIRN_TRY(const Census read, reader.rehearse(part, manifest.cut.wall_ms, directory));
+      CAIRN_TRY(const Census read, reader.read_without_restoring(part, manifest.cut.wall_ms, directory));
       census.add(read);
     }
     progress(done += manifest.bytes_of(part.range.id), total);
   }
-  return verdict_on(manifest, census, fmt::format("{} keys were read", census.keys()));
+  return verification_result(manifest, census, fmt::format("{} keys were read", census.keys()));
 }
 
 }  // namespace
@@ -141,7 +141,7 @@ Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Di
   return census;
 }
 
-Result<Census> BackupReader::rehearse(const CutPart& part, uint64_t now_ms, const Directory& directory) {
+Result<Census> BackupReader::read_without_restoring(const CutPart& part, uint64_t now_ms, const Directory& directory) {
   NoSink nowhere;
   return read(part, now_ms, directory, nowhere);
 }
@@ -182,8 +182,9 @@ Result<std::string> verify(const Store& store, const Manifest& manifest, const s
     }
   }
   CAIRN_TRY_VOID(sound);
-  if (!scratch) return verdict_on(manifest, manifest.census(), fmt::format("{} bytes were read", total));
-  return read_keys(store, manifest, *scratch, [&](uint64_t read, uint64_t all) { progress(all + read, 2 * all); });
+  if (!scratch) return verification_result(manifest, manifest.census(), fmt::format("{} bytes were read", total));
+  return verify_by_reading_keys(store, manifest, *scratch,
+                                [&](uint64_t read, uint64_t all) { progress(all + read, 2 * all); });
 }
 
 }  // namespace cairn::server::backup

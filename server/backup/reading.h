@@ -26,7 +26,7 @@ class BackupReader {
   // a command.
   Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
   // Reads one range in the same way, and drops its keys.
-  Result<Census> rehearse(const CutPart& part, uint64_t now_ms, const Directory& directory);
+  Result<Census> read_without_restoring(const CutPart& part, uint64_t now_ms, const Directory& directory);
 
  private:
   struct Files;

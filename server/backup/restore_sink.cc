@@ -34,7 +34,7 @@ Result<void> RestoreSink::write(const std::function<Result<void>()>& read) {
   second_pass_ = !plan_.groups.empty();
   if (second_pass_) CAIRN_TRY_VOID(read());
   CAIRN_TRY_VOID(target_.wait());
-  return make_rules();
+  return create_compaction_rules();
 }
 
 Result<void> RestoreSink::take(const Piece& piece) {
@@ -102,7 +102,7 @@ Result<void> RestoreSink::add_blocks(uint64_t database, const Piece& piece) {
     for (size_t blocks = 0; blocks < kBlocksInRequest && !in.at_end(); ++blocks)
       put_bytes(part.series.blocks, in.bytes());
     transfer::Request request;
-    request.add({"RESTORE", piece.key.name, "0", rdb::addition_payload(part), "REPLACE"});
+    request.add({"RESTORE", piece.key.name, "0", rdb::append_blocks_payload(part), "REPLACE"});
     CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
   }
   return {};
@@ -143,7 +143,7 @@ Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
 }
 
 // The source and destination of a compaction rule share a slot, so both were restored with this range.
-Result<void> RestoreSink::make_rules() {
+Result<void> RestoreSink::create_compaction_rules() {
   for (const auto& [name, rules] : rules_) {
     const auto& [database, source] = name;
     for (const series::Rule& rule : rules) {
@@ -151,8 +151,8 @@ Result<void> RestoreSink::make_rules() {
       if (named == sources_.end() || named->second != source) continue;
       CAIRN_TRY(const std::string reply,
                 target_.call(database, std::move(transfer::Request().add({}, transfer::rule_command(source, rule)))));
-      if (!transfer::is_defined("TS.CREATERULE", reply))
-        return with_context(transfer::leaves_of(reply).error(), "the rule of " + transfer::shown(source));
+      if (!transfer::reply_means_definition_done("TS.CREATERULE", reply))
+        return with_context(transfer::flatten_reply(reply).error(), "the rule of " + transfer::shown(source));
     }
   }
   return {};

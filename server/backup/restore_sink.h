@@ -29,7 +29,7 @@ class RestoreSink final : public transfer::Sink {
   Result<void> extend_series(uint64_t database, const transfer::Piece& piece);
   Result<void> add_blocks(uint64_t database, const transfer::Piece& piece);
   Result<void> add_samples_as_text(uint64_t database, const transfer::Piece& piece);
-  Result<void> make_rules();
+  Result<void> create_compaction_rules();
 
   transfer::Target& target_;
   const bool convergent_, needs_groups_first_;

@@ -17,7 +17,7 @@ constexpr std::string_view kLabelName = "cairn-store", kLabelCopyName = "cairn-s
 constexpr uint8_t kStoreFormat = 1, kCondemnedFormat = 1;
 constexpr size_t kStoreIdBytes = 16;
 
-Error wrong(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
+Error store_settings_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
 std::string with_digest(std::string_view name, std::string_view bytes) {
   return std::string(bytes) + hmac_sha256(name, bytes);
@@ -31,7 +31,9 @@ Result<std::string> without_digest(std::string_view name, std::string bytes) {
   return bytes;
 }
 
-bool is_lost(const Error& error) { return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption; }
+bool is_missing_or_corrupt(const Error& error) {
+  return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption;
+}
 
 // Both copies of the label have the same bytes.
 Result<std::string> load_label(ObjectStore& objects, std::string_view name) {
@@ -45,7 +47,7 @@ Result<std::vector<std::string>> read_key_file(const std::string& path) {
   CAIRN_TRY(std::string text, read_small_file(path));
   std::ranges::replace_if(
       text, [](char c) { return c == '\n' || c == '\r'; }, ' ');
-  const Error malformed = wrong(path + " must have keys of 64 hexadecimal digits, one in a line");
+  const Error malformed = store_settings_error(path + " must have keys of 64 hexadecimal digits, one in a line");
   for (const std::string& line : config::items_of(text)) {
     const std::optional<std::string> key = from_hex(line);
     if (!key || key->size() != kKeyBytes) return malformed;
@@ -59,9 +61,9 @@ Result<std::vector<std::string>> read_key_file(const std::string& path) {
 
 Result<config::NamedStore> find_store(const config::BackupSettings& settings, std::string_view name) {
   CAIRN_TRY(const std::vector<config::NamedStore> stores, config::parse_stores(settings.stores));
-  if (stores.empty()) return wrong("backup.stores names no store");
+  if (stores.empty()) return store_settings_error("backup.stores names no store");
   const auto found = name.empty() ? stores.begin() : std::ranges::find(stores, name, &config::NamedStore::name);
-  if (found == stores.end()) return wrong(fmt::format("backup.stores has no store '{}'", name));
+  if (found == stores.end()) return store_settings_error(fmt::format("backup.stores has no store '{}'", name));
   return *found;
 }
 
@@ -83,7 +85,7 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
 
 Result<void> Store::unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty) {
   const Result<void> read = read_label(keys, writer);
-  if (read || !is_lost(read.error())) return read;
+  if (read || !is_missing_or_corrupt(read.error())) return read;
   CAIRN_TRY(const Listing backups, objects_->list("backups"));
   if (!backups.empty()) {
     // Only encrypted backups need the label to be read. A writer needs it to know whose store this is.
@@ -117,21 +119,22 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
 // The store's label file exists twice, and either copy suffices. A writer repairs the other one.
 Result<void> Store::read_label(const std::vector<std::string>& keys, std::string_view writer) {
   const Result<std::string> first = load_label(*objects_, kLabelName);
-  if (first && writer.empty()) return take_label(*first, keys, writer);
-  if (!first && !is_lost(first.error())) return first.error();
+  if (first && writer.empty()) return decode_and_check_label(*first, keys, writer);
+  if (!first && !is_missing_or_corrupt(first.error())) return first.error();
   const Result<std::string> copy = load_label(*objects_, kLabelCopyName);
-  if (!copy && !is_lost(copy.error())) return copy.error();
+  if (!copy && !is_missing_or_corrupt(copy.error())) return copy.error();
   if (!first && !copy) return first.error();
   const std::string& label = first ? *first : *copy;
-  CAIRN_TRY_VOID(take_label(label, keys, writer));
+  CAIRN_TRY_VOID(decode_and_check_label(label, keys, writer));
   if (writer.empty() || (first && copy && *first == *copy)) return {};
-  // take_label() writes both copies anew when it changes the key.
+  // decode_and_check_label() writes both copies anew when it changes the key.
   const Result<std::string> present = load_label(*objects_, kLabelName);
   if (present && *present != label) return {};
   return objects_->put(std::string(first ? kLabelCopyName : kLabelName), with_digest(kLabelName, label), true);
 }
 
-Result<void> Store::take_label(std::string_view label, const std::vector<std::string>& keys, std::string_view writer) {
+Result<void> Store::decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
+                                           std::string_view writer) {
   Decoder in(label);
   const bool known = in.raw(kLabelMagic.size()) == kLabelMagic && in.u8() == kStoreFormat;
   id_ = in.bytes();
@@ -139,12 +142,12 @@ Result<void> Store::take_label(std::string_view label, const std::vector<std::st
   const std::string_view wrapped = in.bytes();
   if (!known || !in.ok()) return Error{ErrorCode::kUnsupported, "a later version of Cairn has made it"};
   if (!writer.empty() && writer != cluster_) {
-    return wrong(fmt::format("it belongs to the cluster {}. This one can read it, and needs another store to write to",
-                             to_hex(cluster_)));
+    return store_settings_error(fmt::format(
+        "it belongs to the cluster {}. This one can read it, and needs another store to write to", to_hex(cluster_)));
   }
   if (wrapped.empty() != keys.empty()) {
-    return wrong(keys.empty() ? "it is encrypted, and backup.key_file is not set"
-                              : "backup.key_file is set, and the store was made without encryption");
+    return store_settings_error(keys.empty() ? "it is encrypted, and backup.key_file is not set"
+                                             : "backup.key_file is set, and the store was made without encryption");
   }
   for (const std::string& key : keys) {
     const Result<std::string> secret = decrypt(key, id_ + cluster_, wrapped);
@@ -153,7 +156,7 @@ Result<void> Store::take_label(std::string_view label, const std::vector<std::st
     naming_key_ = hmac_sha256(*secret, "names");
     return writer.empty() || key == keys.front() ? Result<void>() : write_label(keys, *secret, true);
   }
-  return keys.empty() ? Result<void>() : wrong("wrong key: none in backup.key_file opens it");
+  return keys.empty() ? Result<void>() : store_settings_error("wrong key: none in backup.key_file opens it");
 }
 
 Result<void> Store::put(const std::string& name, std::string_view document) const {
@@ -197,14 +200,14 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
   Result<std::string> bytes = encrypted() ? get(object) : objects_->get(object);
   if (bytes && !encrypted() && chunk_name(*bytes) != name.substr(0, name.find('-')))
     bytes = Error{ErrorCode::kCorruption, object + " is corrupt"};
-  if (!bytes && bytes.error().code == ErrorCode::kCorruption) note_damage(name);
+  if (!bytes && bytes.error().code == ErrorCode::kCorruption) mark_as_corrupt(name);
   return bytes;
 }
 
-void Store::note_damage(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
+void Store::mark_as_corrupt(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
 
 // A corruption mark is removed if its chunk is readable again. Garbage collection removes the marks of unused chunks.
-Result<Listing> Store::sound_chunks() const {
+Result<Listing> Store::list_intact_chunks() const {
   CAIRN_TRY(Listing chunks, objects_->list("chunks"));
   CAIRN_TRY(const Listing damaged, objects_->list("damaged"));
   for (const auto& [name, bytes] : damaged) {
@@ -235,14 +238,14 @@ Result<void> Store::remove_chunks(const std::vector<std::string>& names) const {
   return removed;
 }
 
-Result<std::set<std::string>> Store::condemned_chunks() const {
+Result<std::set<std::string>> Store::chunks_pending_deletion() const {
   CAIRN_TRY(const Listing listed, objects_->list("condemned"));
   std::vector<std::string> lists;
   for (const auto& [name, bytes] : listed) lists.push_back("condemned/" + name);
   std::set<std::string> condemned;
   const auto add = [&](const std::string& /*list*/, const Result<std::string>& bytes) -> Result<void> {
     // A list that was lost or archived must not end all later backups.
-    if (!bytes) return is_lost(bytes.error()) ? Result<void>() : bytes.error();
+    if (!bytes) return is_missing_or_corrupt(bytes.error()) ? Result<void>() : bytes.error();
     if (const auto names = cairn::decode_fields<std::vector<std::string>>(kCondemnedFormat, *bytes))
       condemned.insert(names->begin(), names->end());
     return {};
@@ -251,7 +254,7 @@ Result<std::set<std::string>> Store::condemned_chunks() const {
   return condemned;
 }
 
-std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned) {
+std::string chunk_name_safe_from_deletion(const std::string& chunk, const std::set<std::string>& condemned) {
   std::string name = chunk;
   for (uint64_t number = 1; condemned.contains(name); ++number) name = fmt::format("{}-{}", chunk, number);
   return name;

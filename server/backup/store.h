@@ -43,21 +43,22 @@ class Store {
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
   // Reads and checks a chunk. If it is damaged, that is noted in the store.
   Result<std::string> get_chunk(const std::string& name) const;
-  Result<Listing> sound_chunks() const;  // Lists the chunks, without those that are known to be damaged.
+  Result<Listing> list_intact_chunks() const;  // Lists the chunks, without those that are known to be damaged.
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
-  void note_damage(const std::string& name) const;
+  void mark_as_corrupt(const std::string& name) const;
 
   // Deletes chunks. The storage service may carry out a deletion long after another node has taken over the job. So the
   // names are first recorded as condemned, and stay so unless every deletion was answered. No new backup may rely on a
   // condemned name.
   Result<void> remove_chunks(const std::vector<std::string>& names) const;
-  Result<std::set<std::string>> condemned_chunks() const;
+  Result<std::set<std::string>> chunks_pending_deletion() const;
 
  private:
   Result<std::string> unseal(const std::string& name, Result<std::string> sealed) const;
   Result<void> unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
   Result<void> read_label(const std::vector<std::string>& keys, std::string_view writer);
-  Result<void> take_label(std::string_view label, const std::vector<std::string>& keys, std::string_view writer);
+  Result<void> decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
+                                      std::string_view writer);
   Result<void> write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace);
 
   std::unique_ptr<ObjectStore> objects_;
@@ -67,7 +68,7 @@ class Store {
 
 // The name under which a new backup keeps a chunk: its own, or else the first of NAME-1, NAME-2, ... that is not
 // condemned. A name is condemned if a delayed deletion may still remove it.
-std::string usable_name(const std::string& chunk, const std::set<std::string>& condemned);
+std::string chunk_name_safe_from_deletion(const std::string& chunk, const std::set<std::string>& condemned);
 
 // Returns the store called `name`, or the first store if `name` is empty.
 Result<config::NamedStore> find_store(const config::BackupSettings& settings, std::string_view name);

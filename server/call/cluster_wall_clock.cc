@@ -14,7 +14,7 @@ constexpr Duration kClockReportHolds = 5 * kSecond;
 constexpr Duration kOutvotedAfter = 3 * kSecond;
 }  // namespace
 
-void ClusterWallClock::heard(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now) {
+void ClusterWallClock::record_peer_time(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now) {
   reports_[node] = {distance(its_wall_ms, now), now};
   alone_ = false;
   if (!ever_confirmed_) compare_clocks(distance(wall_ms, now), now);

@@ -25,7 +25,7 @@ class ClusterWallClock {
   // Whether most of the nodes that report their clocks agree with time_ms(), or the cluster has no other node.
   bool confirmed() const { return confirmed_; }
 
-  void heard(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now);
+  void record_peer_time(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now);
   // `members` is the number of nodes in the cluster. Returns a line for the log if the node has stopped following its
   // own wall clock, or follows it again.
   std::optional<std::string> tick(size_t members, uint64_t wall_ms, Instant now);

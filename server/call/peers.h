@@ -54,10 +54,10 @@ class Peers {
   virtual void tell(NodeId node, const Notice& notice) = 0;
   // Call this before a reply is sent to `node`, so that the cache invalidations and statistics of its command are sent
   // first.
-  virtual void before_reply(NodeId /*node*/) {}
+  virtual void flush_notices_before_reply(NodeId /*node*/) {}
   // Runs `done` once all reachable nodes have received what this node has sent them so far, or after 200 ms. It may run
   // inside this call.
-  virtual void when_heard(Task done) = 0;
+  virtual void await_peer_acks(Task done) = 0;
   // Has the other nodes run the CLIENT LIST, KILL or UNBLOCK in `words`, and collects their answers. `done` may run
   // inside this call.
   virtual void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) = 0;
@@ -119,7 +119,7 @@ class ClusterWideValues {
   virtual void change(Name name, Change change, ReplyDone done) = 0;
   // Refreshes SessionHub::keyspaces. `done` gets an error, or +OK once it has every keyspace that existed at this call.
   // currency() cannot tell that, because a node writes to a new keyspace as soon as it knows of it.
-  virtual void learn_keyspaces(ReplyDone done) = 0;
+  virtual void refresh_keyspaces(ReplyDone done) = 0;
   // Creates the keyspace for a database number that has none yet. `done` gets +OK when SessionHub::keyspaces has that
   // keyspace, or an error.
   virtual void fill_vacancy(uint32_t number, ReplyDone done) = 0;

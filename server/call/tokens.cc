@@ -37,7 +37,7 @@ uint64_t add_fingerprint(uint64_t sum, const CommandSpec& spec, Argv argv) {
 
 }  // namespace
 
-std::string token_objection(std::string_view token, const Invocation& command, bool in_transaction) {
+std::string token_usage_error(std::string_view token, const Invocation& command, bool in_transaction) {
   if (std::string error = token_name_objection(token); !error.empty()) return error;
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return {};

@@ -16,7 +16,7 @@ inline std::optional<Invocation> behind_token(const Invocation& sent) {
 }
 
 // Returns why the command cannot have this token, or an empty text if it can. Requires: the command has its arity.
-std::string token_objection(std::string_view token, const Invocation& command, bool in_transaction);
+std::string token_usage_error(std::string_view token, const Invocation& command, bool in_transaction);
 
 // Makes the idempotency token for `commands`, which are encoded by append_words(). The token's key points into them.
 // Returns nothing if they name no key.

@@ -30,7 +30,7 @@ storage::RowPage decode_page(Decoder& in) {
   return page;
 }
 
-bool has_changed(EvalContext& ctx, std::string_view marks) {
+bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
   for (Decoder in(marks); !in.at_end();) {
     const std::string prefix = prefix_of_key(ctx.keyspace, in.bytes());
     const auto mark = WatchMark::decode(in.bytes());
@@ -102,7 +102,7 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
     moment = ctx.rows.watch(prefix_of_key(ctx.keyspace, key));
   for (const uint64_t part : {ctx.rows.now_ms(), moment.range, moment.term, moment.leadership, moment.number})
     put_varint(out, part);
-  put_u8(out, has_changed(ctx, request->marks) ? 1 : 0);
+  put_u8(out, any_watched_key_changed(ctx, request->marks) ? 1 : 0);
   if (request->wants_script_time) {
     put_item(out, Item::kScriptTime);
     put_varint(out, ctx.rows.script_time_us());
@@ -164,8 +164,8 @@ EvalStatus forget_decisions(EvalContext& ctx, Argv argv) {
   return answer_ok(ctx);
 }
 
-EvalStatus look_for_change(EvalContext& ctx, Argv argv) {
-  return has_changed(ctx, TransactionStep::of(argv).body) ? answer_ok(ctx) : EvalStatus::kDone;
+EvalStatus check_watched_keys(EvalContext& ctx, Argv argv) {
+  return any_watched_key_changed(ctx, TransactionStep::of(argv).body) ? answer_ok(ctx) : EvalStatus::kDone;
 }
 
 EvalStatus touch_no_rows(EvalContext& ctx, Argv /*argv*/) { return answer_ok(ctx); }
@@ -261,7 +261,7 @@ std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
   return in.ok() ? std::optional(std::move(answer)) : std::nullopt;
 }
 
-std::string resolution(bool commits, uint64_t writer) {
+std::string encode_resolution(bool commits, uint64_t writer) {
   std::string out;
   put_u8(out, commits ? 1 : 0);
   put_varint(out, writer);
@@ -269,7 +269,7 @@ std::string resolution(bool commits, uint64_t writer) {
 }
 
 std::string PrepareRequest::encode() const {
-  std::string out = resolution(decides, writer);
+  std::string out = encode_resolution(decides, writer);
   put_varint(out, last_version);
   for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
   return out;
@@ -288,7 +288,7 @@ uint64_t writer_of_step(Argv argv) {
   return in.varint();
 }
 
-uint64_t step_word(const TransactionStep& step, StepWord word) {
+uint64_t numeric_step_argument(const TransactionStep& step, StepWord word) {
   const auto at = static_cast<size_t>(word);
   return at < step.keys.size() && !step.keys[at].empty() ? Decoder(step.keys[at]).varint() : 0;
 }
@@ -303,6 +303,6 @@ const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrep
 const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
 const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &touch_no_rows);
 const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &forget_decisions);
-const CommandSpec kListenStep = step_spec("\x01LISTEN", StepKind::kListen, kReadOnly, &look_for_change);
+const CommandSpec kListenStep = step_spec("\x01LISTEN", StepKind::kListen, kReadOnly, &check_watched_keys);
 
 }  // namespace cairn::server

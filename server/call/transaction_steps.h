@@ -99,7 +99,7 @@ struct PrepareRequest {
   std::string encode() const;
   static std::optional<PrepareRequest> decode(std::string_view bytes);
 };
-std::string resolution(bool commits, uint64_t writer = 0);
+std::string encode_resolution(bool commits, uint64_t writer = 0);
 uint64_t writer_of_step(Argv argv);
 
 // The words that follow the body of a kShareStep or kReleaseStep, in the place of keys. Each is a varint.
@@ -109,7 +109,8 @@ enum class StepWord : uint8_t {
   kFeedVersion = 2,     // The version of the keyspace's feed that the coordinator knows.
   kFence = 3,           // The fence under which the coordinator has evaluated, from kLiveUndoLevel on.
 };
-uint64_t step_word(const TransactionStep& step, StepWord word);  // Returns 0 if the step does not have this word.
+uint64_t numeric_step_argument(const TransactionStep& step,
+                               StepWord word);  // Returns 0 if the step does not have this word.
 
 // Locks all its keys or none, and waits for them. Its body is a RowRequest, and its reply a RowAnswer.
 extern const CommandSpec kLockStep;
@@ -127,7 +128,7 @@ inline constexpr std::string_view kAwaitsLocks = "awaits";
 // and records the commit. Any other range stores them as an intent, until it learns the decision.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // A kShareStep that runs on a full disk too.
-// Commits or aborts a transaction's prepared writes (its intent). Its body is made by resolution().
+// Commits or aborts a transaction's prepared writes (its intent). Its body is made by encode_resolution().
 extern const CommandSpec kResolveStep;
 // Asks the range that decides a transaction (the anchor) for the outcome. The reply is kCommitted, or kAborted, which
 // is final.

@@ -179,7 +179,7 @@ Result<void> enable_tls(const CliInput& input) {
   for (const auto& [key, value] : changes) config.origins[key] = config::kRuntime;
 
   CAIRN_TRY(const int64_t lifetime, lifetime_of(input, CertsFolder::kLifetime));
-  CAIRN_TRY(const Written written, folder.complete(std::move(hosts), lifetime));
+  CAIRN_TRY(const Written written, folder.create_missing_certificates(std::move(hosts), lifetime));
   CAIRN_TRY_VOID(print_written_files(written));
   CAIRN_TRY_VOID(check_certificate_and_key(folder.dir / kNodeCertificateFile, folder.now));
   CAIRN_TRY_VOID(check_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));

@@ -65,8 +65,8 @@ Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) 
   return full || !again_.empty() ? drain(1) : Result<void>();
 }
 
-Result<void> ClientPipeline::follow(const transfer::Request& request,
-                                    const std::function<Result<bool>(std::string_view)>& take) {
+Result<void> ClientPipeline::send_and_stream_replies(const transfer::Request& request,
+                                                     const std::function<Result<bool>(std::string_view)>& take) {
   (void)connection_->send(request.bytes);  // If the send fails, receive() tells why.
   for (bool more = true; more;) {
     CAIRN_TRY(const std::string_view reply, connection_->receive());

@@ -30,7 +30,8 @@ class ClientPipeline final : public transfer::Target {
   void abandon() override;
   // Sends `request` once. `take` gets one reply after another, until it returns false. Requires: the pipeline is
   // connected, and no request is open.
-  Result<void> follow(const transfer::Request& request, const std::function<Result<bool>(std::string_view)>& take);
+  Result<void> send_and_stream_replies(const transfer::Request& request,
+                                       const std::function<Result<bool>(std::string_view)>& take);
 
  private:
   Result<void> connect();

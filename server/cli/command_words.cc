@@ -57,9 +57,9 @@ Error unknown_option(const CliTable& table, const CliCommand& command, const std
 }
 
 // From `at` on, the words are the arguments of `command`.
-Result<CommandWords> sort_arguments(const CliTable& table, const CliCommand& command,
-                                    const std::vector<std::string>& words, size_t at,
-                                    const std::vector<std::string_view>& keys) {
+Result<CommandWords> classify_arguments(const CliTable& table, const CliCommand& command,
+                                        const std::vector<std::string>& words, size_t at,
+                                        const std::vector<std::string_view>& keys) {
   std::vector<std::string> names{"--help"};
   for (const CliArgument& argument : command.arguments) {
     if (is_option(argument)) names.emplace_back(argument.name);
@@ -102,8 +102,8 @@ std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_vi
   return found;
 }
 
-Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::string>& words,
-                                const std::vector<std::string_view>& keys) {
+Result<CommandWords> classify_command_line(const CliTable& table, const std::vector<std::string>& words,
+                                           const std::vector<std::string_view>& keys) {
   std::string_view group;
   for (size_t at = 0; at < words.size(); ++at) {
     const std::string& word = words[at];
@@ -117,7 +117,7 @@ Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::st
     const auto chosen =
         std::ranges::find(choices, word, [](const CliCommand* command) { return last_word(command->name); });
     if (chosen == choices.end()) return unknown_command(table, group, word);
-    if ((*chosen)->run) return sort_arguments(table, **chosen, words, at + 1, keys);
+    if ((*chosen)->run) return classify_arguments(table, **chosen, words, at + 1, keys);
     group = (*chosen)->name;
   }
   std::vector<std::string_view> names;

@@ -18,8 +18,8 @@ struct CommandWords {
 };
 
 // `words` is the command line without the program's name. `keys` are the keys of the configuration.
-Result<CommandWords> sort_words(const CliTable& table, const std::vector<std::string>& words,
-                                const std::vector<std::string_view>& keys);
+Result<CommandWords> classify_command_line(const CliTable& table, const std::vector<std::string>& words,
+                                           const std::vector<std::string_view>& keys);
 
 // Returns the commands and groups that are directly in `group`. An empty name means the top level.
 std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group);

@@ -96,23 +96,24 @@ struct ExportedKeys {
 Result<ExportedKeys> receive_file(ClientPipeline& cluster, NewFile& file) {
   ProgressBar bar("exporting");
   ExportedKeys keys;
-  CAIRN_TRY_VOID(cluster.follow(transfer::Request().add({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
-    const ReplyHead head = take_head(frame);
-    if (head.type == '-')
-      return Error{ErrorCode::kUnavailable, std::string(head.text.substr(head.text.starts_with("ERR ") ? 4 : 0))};
-    if (head.type == ':') bar.show(static_cast<double>(head.number) / 1000);
-    if (head.type == '$') CAIRN_TRY_VOID(file.write(head.text));
-    if (head.type != '+') return true;
-    const std::string text(head.text.substr(head.text.find(' ') + 1));
-    if (head.text.starts_with("done ")) {
-      keys.written = std::strtoull(text.c_str(), nullptr, 10);
-      return false;
-    }
-    ProgressBar::erase();
-    if (head.text.starts_with("missing ")) ++keys.unreadable;
-    fmt::print(stderr, "warning: {}\n", terminal_text(text));
-    return true;
-  }));
+  CAIRN_TRY_VOID(
+      cluster.send_and_stream_replies(transfer::Request().add({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
+        const ReplyHead head = take_head(frame);
+        if (head.type == '-')
+          return Error{ErrorCode::kUnavailable, std::string(head.text.substr(head.text.starts_with("ERR ") ? 4 : 0))};
+        if (head.type == ':') bar.show(static_cast<double>(head.number) / 1000);
+        if (head.type == '$') CAIRN_TRY_VOID(file.write(head.text));
+        if (head.type != '+') return true;
+        const std::string text(head.text.substr(head.text.find(' ') + 1));
+        if (head.text.starts_with("done ")) {
+          keys.written = std::strtoull(text.c_str(), nullptr, 10);
+          return false;
+        }
+        ProgressBar::erase();
+        if (head.text.starts_with("missing ")) ++keys.unreadable;
+        fmt::print(stderr, "warning: {}\n", terminal_text(text));
+        return true;
+      }));
   return keys;
 }
 

@@ -67,7 +67,8 @@ std::optional<ClusterAnswers> wait_until_healthy(const OperatorCall& call) {
     const json& copies = cluster->at("copies");
     const auto ranges = copies.at("ranges").get<uint64_t>(), lacking = copies.at("short_of_copies").get<uint64_t>();
     if (cluster->at("status") == "ok" && lacking == 0) {
-      if (Result<ClusterAnswers> all = ask_for_status(call.client); all && is_well(*all)) well = std::move(*all);
+      if (Result<ClusterAnswers> all = ask_for_status(call.client); all && cluster_status_is_ok(*all))
+        well = std::move(*all);
       if (well) return std::optional<WorkLeft>();
     }
     return std::optional(WorkLeft{ranges - lacking, ranges, "ranges are whole"});
@@ -85,7 +86,7 @@ Result<bool> show_status(const CliInput& input) {
     CAIRN_TRY(const ClusterAnswers answers, well ? Result<ClusterAnswers>(std::move(*well)) : ask_for_status(client));
     call.show({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
               [&](const json&) { return status_page(answers); });
-    return is_well(answers);
+    return cluster_status_is_ok(answers);
   } catch (const json::exception&) {
     return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
   }

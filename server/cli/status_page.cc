@@ -16,7 +16,7 @@ using nlohmann::json;
 
 constexpr size_t kJobsShown = 10;
 
-std::string plain(const json& text) { return terminal_text(text.get<std::string>()); }
+std::string terminal_safe_string(const json& text) { return terminal_text(text.get<std::string>()); }
 
 struct NodeWork {
   uint64_t leads = 0, copies = 0, lag = 0;
@@ -99,35 +99,35 @@ std::string job_lines(const json& all) {
 }
 
 // Returns a line that names the nodes which a message blames, or nothing if they have no names.
-std::string blamed_line(const json& message) {
+std::string blamed_nodes_line(const json& message) {
   const json names = message.value("node_names", json::array());
   std::string line;
   for (size_t i = 0; i < names.size(); ++i) {
     if (names.at(i) == "") continue;
     line += fmt::format("{}node {} is {}", line.empty() ? "  (" : ", ", message.at("nodes").at(i).get<uint64_t>(),
-                        plain(names.at(i)));
+                        terminal_safe_string(names.at(i)));
   }
   return line.empty() ? "" : line + ")\n";
 }
 
 }  // namespace
 
-bool is_well(const ClusterAnswers& answers) { return answers.cluster.at("status") == "ok"; }
+bool cluster_status_is_ok(const ClusterAnswers& answers) { return answers.cluster.at("status") == "ok"; }
 
 std::string status_page(const ClusterAnswers& answers) {
   const json& cluster = answers.cluster;
-  std::string text = fmt::format("{}: {}\n", plain(cluster.at("status")), fault_tolerance_text(cluster));
-  text +=
-      fmt::format("{} of {} reachable, {}, cluster {}{}\n\n", cluster.at("nodes").at("reachable").get<uint64_t>(),
-                  count_text(cluster.at("nodes").at("total").get<uint64_t>(), "node"),
-                  count_text(cluster.at("copies").at("ranges").get<uint64_t>(), "range"), plain(cluster.at("id")),
-                  cluster.contains("level") ? fmt::format(" at level {}", cluster.at("level").get<uint64_t>()) : "");
+  std::string text = fmt::format("{}: {}\n", terminal_safe_string(cluster.at("status")), fault_tolerance_text(cluster));
+  text += fmt::format(
+      "{} of {} reachable, {}, cluster {}{}\n\n", cluster.at("nodes").at("reachable").get<uint64_t>(),
+      count_text(cluster.at("nodes").at("total").get<uint64_t>(), "node"),
+      count_text(cluster.at("copies").at("ranges").get<uint64_t>(), "range"), terminal_safe_string(cluster.at("id")),
+      cluster.contains("level") ? fmt::format(" at level {}", cluster.at("level").get<uint64_t>()) : "");
   text += node_lines(answers) + job_lines(answers.jobs);
   for (const json& list : {cluster.at("messages"), cluster.value("notes", json::array())}) {
     for (const json& message : list) {
-      text += fmt::format("\n{}: {}\n  {}\n", plain(message.at("severity")), plain(message.at("text")),
-                          plain(message.at("hint")));
-      text += blamed_line(message);
+      text += fmt::format("\n{}: {}\n  {}\n", terminal_safe_string(message.at("severity")),
+                          terminal_safe_string(message.at("text")), terminal_safe_string(message.at("hint")));
+      text += blamed_nodes_line(message);
     }
   }
   return text;

@@ -14,7 +14,7 @@ struct ClusterAnswers {
 };
 
 // Whether the cluster has nothing to complain of.
-bool is_well(const ClusterAnswers& answers);
+bool cluster_status_is_ok(const ClusterAnswers& answers);
 // Lines of text for a terminal. Throws nlohmann::json::exception if the answers are not those of a node.
 std::string status_page(const ClusterAnswers& answers);
 

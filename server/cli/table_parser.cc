@@ -49,7 +49,7 @@ void add_commands(CLI::App& above, const CliTable& table, std::string_view group
 int run_command_line(const CliTable& table, const std::vector<std::string>& words) {
   std::vector<std::string_view> keys;
   for (const config::KeySpec& key : config::key_specs()) keys.push_back(key.name);
-  const Result<CommandWords> sorted = sort_words(table, words, keys);
+  const Result<CommandWords> sorted = classify_command_line(table, words, keys);
   if (!sorted) return refuse_command_line(sorted.error().message);
 
   CLI::App root{"Cairn: the Redis API with a replicated, durable, larger-than-memory store", "cairnd"};

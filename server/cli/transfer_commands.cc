@@ -152,7 +152,7 @@ Result<void> replay_file(Transfer& job, transfer::ImportProgress& following, tra
   CAIRN_TRY_VOID(transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_code());
   transfer::Replay replay(job.target, following, job.plan, left_out);
   CAIRN_TRY_VOID(job.pass("importing", replay));
-  CAIRN_TRY_VOID(following.check_still_followed());
+  CAIRN_TRY_VOID(following.check_databases_still_attached());
   return following.end();
 }
 

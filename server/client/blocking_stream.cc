@@ -87,12 +87,12 @@ std::expected<std::unique_ptr<BlockingStream>, NoConnection> BlockingStream::dia
 BlockingStream::BlockingStream(int fd, std::unique_ptr<TlsStream> tls) : fd_(fd), tls_(std::move(tls)) {}
 BlockingStream::~BlockingStream() { ::close(fd_); }
 
-bool BlockingStream::shake() {
+bool BlockingStream::tls_handshake() {
   if (!tls_) return true;
   do {
     tls_->shake();
     flush();
-  } while (tls_->state() == TlsStream::State::kShaking && fill());
+  } while (tls_->state() == TlsStream::State::kShaking && receive_tls_records());
   return tls_->state() == TlsStream::State::kOpen;
 }
 
@@ -105,7 +105,7 @@ bool BlockingStream::send(std::string_view bytes) {
 size_t BlockingStream::receive(std::span<char> space) {
   if (!tls_) return receive_raw(space);
   size_t got = 0;
-  while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && fill()) continue;
+  while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && receive_tls_records()) continue;
   return got;
 }
 
@@ -132,7 +132,7 @@ size_t BlockingStream::receive_raw(std::span<char> space) {
   return got > 0 ? static_cast<size_t>(got) : 0;
 }
 
-bool BlockingStream::fill() {
+bool BlockingStream::receive_tls_records() {
   std::array<char, kTlsRecordBytes> records{};
   const size_t got = receive_raw(records);
   tls_->feed({records.data(), got});

@@ -19,7 +19,7 @@ enum class NoConnection : uint8_t { kUnknownHost, kNoAnswer };
 class BlockingStream {
  public:
   // `timeout_s` limits the dial and each later wait. A null `tls` means plain TCP. The server's certificate must name
-  // the host of `address`, or one of `more_names`. Call shake() next.
+  // the host of `address`, or one of `more_names`. Call tls_handshake() next.
   static std::expected<std::unique_ptr<BlockingStream>, NoConnection> dial(const std::string& address, int timeout_s,
                                                                            const std::shared_ptr<const TlsContext>& tls,
                                                                            std::vector<std::string> more_names = {});
@@ -28,7 +28,7 @@ class BlockingStream {
   BlockingStream(const BlockingStream&) = delete;
   BlockingStream& operator=(const BlockingStream&) = delete;
 
-  bool shake();                           // Makes the TLS handshake, if there is one. Returns whether it succeeded.
+  bool tls_handshake();                   // Makes the TLS handshake, if there is one. Returns whether it succeeded.
   bool send(std::string_view bytes);      // Returns whether all bytes were sent.
   size_t receive(std::span<char> space);  // Returns 0 at the end of the stream, after a failure, or after a timeout.
   void set_receive_timeout(uint64_t ms) const;
@@ -40,7 +40,7 @@ class BlockingStream {
  private:
   bool send_raw(std::string_view bytes) const;
   size_t receive_raw(std::span<char> space);
-  bool fill();
+  bool receive_tls_records();
   bool flush();
 
   const int fd_;

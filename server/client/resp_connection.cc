@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-ReplyState take_verdict(std::string_view& bytes, size_t count, std::string_view& verdict) {
+ReplyState take_first_error_or_last_reply(std::string_view& bytes, size_t count, std::string_view& verdict) {
   verdict = {};
   for (size_t length = 0; count > 0; --count, bytes.remove_prefix(length)) {
     if (const ReplyState state = reply_length(bytes, length); state != ReplyState::kComplete) return state;
@@ -21,7 +21,7 @@ Result<void> RespConnection::dial(const std::string& address, const ServerAccess
     return failure(ErrorCode::kUnavailable,
                    stream.error() == NoConnection::kUnknownHost ? "the host is not known" : "no answer");
   stream_ = std::move(*stream);
-  if (!stream_->shake()) return ended();
+  if (!stream_->tls_handshake()) return receive_failure();
   if (options_.poll_ms == 0) return {};
   stream_->set_receive_timeout(options_.poll_ms);
   patience_ms_ = access.patience_s * 1000;
@@ -39,7 +39,7 @@ Result<std::string_view> RespConnection::log_in(const ServerAccess& access, std:
   const Result<std::string_view> reply = receive(count);
   if (reply || reply.error().code != ErrorCode::kUnavailable) return reply;
   std::string_view bytes = received(), verdict;
-  take_verdict(bytes, count, verdict);
+  take_first_error_or_last_reply(bytes, count, verdict);
   return verdict.starts_with('-') ? Result<std::string_view>(verdict) : reply;
 }
 
@@ -50,7 +50,7 @@ Result<void> RespConnection::send(std::string_view bytes) {
 Result<std::string_view> RespConnection::receive(size_t count) {
   for (;;) {
     std::string_view bytes = std::string_view(received_).substr(used_), verdict;
-    const ReplyState state = take_verdict(bytes, count, verdict);
+    const ReplyState state = take_first_error_or_last_reply(bytes, count, verdict);
     if (state == ReplyState::kMalformed) return failure(ErrorCode::kInvalidArgument, options_.not_resp);
     if (state == ReplyState::kComplete) {
       used_ = received_.size() - bytes.size();
@@ -65,11 +65,11 @@ Result<void> RespConnection::fill() {
   const size_t got = stream_->receive(space);
   received().append(space.data(), got);
   silent_ms_ = got == 0 ? silent_ms_ + options_.poll_ms : 0;
-  if (got == 0 && (!stream_->timed_out() || silent_ms_ >= patience_ms_)) return ended();
+  if (got == 0 && (!stream_->timed_out() || silent_ms_ >= patience_ms_)) return receive_failure();
   return options_.stop.stop_requested() ? failure(ErrorCode::kUnavailable, "no answer in time") : Result<void>();
 }
 
-Error RespConnection::ended() {
+Error RespConnection::receive_failure() {
   if (!stream_->failure().empty()) return failure(ErrorCode::kUnavailable, stream_->failure());
   hung_up_ = !stream_->timed_out();
   return failure(ErrorCode::kUnavailable, hung_up_ ? "it has hung up" : "no answer in time");

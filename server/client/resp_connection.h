@@ -18,7 +18,7 @@ struct ServerAccess {
 
 // Takes the replies to one request of `count` commands from the front of `bytes`. `verdict` becomes the first error
 // among them, or else the last reply. If some are missing or malformed, `verdict` is chosen among those before.
-ReplyState take_verdict(std::string_view& bytes, size_t count, std::string_view& verdict);
+ReplyState take_first_error_or_last_reply(std::string_view& bytes, size_t count, std::string_view& verdict);
 
 // Dials, logs in, sends commands and reads replies. Every call blocks. The connection repeats nothing by itself.
 // Every error begins with the name of the server. After kUnavailable a new connection may succeed.
@@ -52,7 +52,7 @@ class RespConnection {
   Error failure(ErrorCode code, std::string_view why) const { return {code, options_.name + ": " + std::string(why)}; }
 
  private:
-  Error ended();
+  Error receive_failure();
 
   Options options_;
   std::unique_ptr<BlockingStream> stream_;

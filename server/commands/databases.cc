@@ -39,7 +39,7 @@ EvalStatus evaluate_with_feed(EvalContext& ctx, const CommandSpec& spec, Argv ar
 
 // Evaluates a command that an import's write fence (fence.h) may affect. A read may delete expired keys so that it sees
 // them as absent. In a fenced keyspace those deletions are rolled back.
-EvalStatus evaluate_at_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+EvalStatus evaluate_under_import_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   const FencedWriter writer = FencedWriter::of(spec, argv, ctx.rows.level);
   if (const std::string_view refusal = fence_refusal(ctx.rows.import, writer); !refusal.empty())
     return fail(ctx, refusal);
@@ -57,14 +57,14 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   rows.importing = rows.crossed_slots = rows.listed_keys = false;
   rows.has_all_keys = place.needs_all_keys;
   if (rows.range->whole || !rows.range->fenced.empty()) {
-    if (const Answered answered = enter_and_admit(ctx, spec, argv, place.database)) return *answered;
+    if (const Answered answered = enter_database_and_admit_command(ctx, spec, argv, place.database)) return *answered;
   }
   if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
   if (rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
   // Without a fence, only the commands that can carry the number of an import have to be judged.
   const bool meets_fence = rows.import != 0 || is_exec(spec) || spec.evaluate == &evaluate_flush_of_range;
-  return meets_fence ? evaluate_at_fence(ctx, spec, argv) : evaluate_with_feed(ctx, spec, argv);
+  return meets_fence ? evaluate_under_import_fence(ctx, spec, argv) : evaluate_with_feed(ctx, spec, argv);
 }
 
 namespace {
@@ -140,7 +140,7 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
 }
 
 // The leader names the keys that it expires or evicts by the id in their rows.
-Answered enter_by_id(EvalContext& ctx) {
+Answered enter_database_by_keyspace_id(EvalContext& ctx) {
   const auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
   const auto* const found = std::ranges::find(all->ids, ctx.keyspace);
@@ -148,7 +148,7 @@ Answered enter_by_id(EvalContext& ctx) {
   return enter_database(ctx, static_cast<uint8_t>(found - all->ids.begin()));
 }
 
-Answered note_written(EvalContext& ctx) {
+Answered persist_database_ids_on_write(EvalContext& ctx) {
   if (ctx.database == 0) return std::nullopt;
   const auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
@@ -194,16 +194,16 @@ Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   }
   if (ctx.rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(ctx.rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
-  return (spec.flags & kWrite) != 0 ? note_written(ctx) : std::nullopt;
+  return (spec.flags & kWrite) != 0 ? persist_database_ids_on_write(ctx) : std::nullopt;
 }
 
 Answered admit_write(EvalContext& ctx, std::string_view key) {
-  return is_fenced(ctx, key) ? refuse_fenced(ctx) : note_written(ctx);
+  return is_fenced(ctx, key) ? refuse_fenced(ctx) : persist_database_ids_on_write(ctx);
 }
 
-Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
+Answered enter_database_and_admit_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
   if (&spec == &kExpireDueCommand || &spec == &kEvictCommand)
-    return has_databases(ctx) ? enter_by_id(ctx) : std::nullopt;
+    return has_databases(ctx) ? enter_database_by_keyspace_id(ctx) : std::nullopt;
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, database) : std::nullopt) return answered;
   return is_exec(spec) ? std::nullopt : admit(ctx, spec, argv);  // The commands of an EXEC are checked one by one.
 }

@@ -40,7 +40,7 @@ bool is_fenced(const EvalContext& ctx, std::string_view key);
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
 Answered admit_write(EvalContext& ctx, std::string_view key);  // Does what admit() does, for the write of one key.
 
-Answered enter_and_admit(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
+Answered enter_database_and_admit_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
 // Evaluates a command in the keyspace and slot that `place` names. Every evaluation on a replica begins here.
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups);

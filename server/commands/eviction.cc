@@ -23,7 +23,7 @@ constexpr ElementShape kElementShapes[] = {
 
 // Returns a lower bound on the storage overhead of a key that holds the elements in `words` arguments of the command.
 // The bytes of the arguments themselves are not included.
-uint64_t overhead_of_words(const CommandSpec& spec, uint64_t words, uint64_t key_bytes) {
+uint64_t min_storage_overhead(const CommandSpec& spec, uint64_t words, uint64_t key_bytes) {
   const uint64_t of_row = key_bytes + kRowBytesMin;
   if (words <= kInlineElementsMax) return of_row;
   const auto* const shape = std::ranges::find(kElementShapes, spec.group, &ElementShape::group);
@@ -90,7 +90,7 @@ bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv
   }
   const bool one_key = spec.last_key == spec.first_key && spec.movable_keys.kind == MovableKeys::Kind::kNone;
   if (!one_key) return is_above_limit(rows, largest + kRowBytesMin);
-  return is_above_limit(rows, all + overhead_of_words(spec, words.size(), key_bytes));
+  return is_above_limit(rows, all + min_storage_overhead(spec, words.size(), key_bytes));
 }
 
 std::string EvictionRequest::encode() const {

@@ -90,7 +90,7 @@ Answered take_step(EvalContext& ctx, const ImportStep& step) {
   return std::nullopt;
 }
 
-uint64_t import_in_word(std::string_view word) {
+uint64_t parse_import_number(std::string_view word) {
   uint64_t import = 0;
   return parse_whole_text(word, import) ? import : 0;
 }

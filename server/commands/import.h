@@ -56,10 +56,10 @@ struct ImportStep {
 std::optional<EvalStatus> take_step(EvalContext& ctx, const ImportStep& step);
 
 // The flush of an import or a restore brings its number, as a word in decimal. Returns 0 if the word is no number.
-uint64_t import_in_word(std::string_view word);
+uint64_t parse_import_number(std::string_view word);
 // Evaluates one range's part of a flush. Its arguments are the generation of the range, and perhaps such a number.
 EvalStatus evaluate_flush_of_range(EvalContext& ctx, Argv argv);
-inline uint64_t import_of_range_flush(Argv argv) { return argv.size() > 2 ? import_in_word(argv[2]) : 0; }
+inline uint64_t import_of_range_flush(Argv argv) { return argv.size() > 2 ? parse_import_number(argv[2]) : 0; }
 
 inline bool bars_writes(const RowView& rows) { return rows.import != 0 && !rows.importing; }
 

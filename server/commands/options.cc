@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-std::string cited(std::string_view text) {
+std::string quote_for_error(std::string_view text) {
   size_t shown = std::min<size_t>(text.size(), 64);
   while (shown > 61 && shown < text.size() && (text[shown] & 0xC0) == 0x80) --shown;  // not within a character
   std::string out = "'";
@@ -33,7 +33,7 @@ bool OptionReader::next() {
   const std::string_view word = take(1)[0];
   const OptionSpec* option = find(word);
   if (option == nullptr) {
-    error_ = "unknown option " + cited(word);
+    error_ = "unknown option " + quote_for_error(word);
   } else if (option->values > rest_.size()) {
     error_ = "an argument is missing behind " + std::string(option->word);
   } else {

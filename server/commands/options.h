@@ -11,7 +11,7 @@
 namespace cairn::server {
 
 // Returns a user's text for a message: in quotes, cut short, and without control characters.
-std::string cited(std::string_view text);
+std::string quote_for_error(std::string_view text);
 
 struct OptionSpec {
   std::string_view word;  // The word in upper case. A command may have it in any case.

@@ -24,7 +24,7 @@ void Coordination::tick(Instant now) {
   index_builds_.tick();
   system_rows_.import_watch().tick();
   if (!hub_.keyspaces.imports.empty()) {
-    system_rows_.import_watch().confirm_leaders();
+    system_rows_.import_watch().confirm_import_for_leaders();
     (void)system_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
   }
   cut_images_.tick(store_.storage().log().has_room());
@@ -40,7 +40,7 @@ void Coordination::stop_work() {
 }
 
 void Coordination::liveness_changed(NodeId peer, bool met) {
-  if (met) pub_sub_.met(peer);
+  if (met) pub_sub_.on_peer_connected(peer);
 }
 
 // Only consistent snapshots send requests directly to a peer. The other parts use Routing, which handles the loss.
@@ -50,17 +50,17 @@ void Coordination::peer_lost(const PeerLoss& loss) {
 
 // The order matters: the tablets learn of imports from the system rows, and the size limits depend on that.
 void Coordination::directory_changed() {
-  follow_slot_map();
+  on_slot_map_changed();
   const auto imports = hub_.keyspaces.imports;
   system_rows_.follow_directory();
-  store_.follow_keyspaces();
+  store_.apply_keyspace_settings();
   size_limits_.follow_directory();
-  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_leaders();
+  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_import_for_leaders();
   // Persist the change, so that after a restart the node knows at once whether compactions must keep expired rows.
   if (imports != hub_.keyspaces.imports) store_.flush_system_range();
 }
 
-void Coordination::follow_slot_map() {
+void Coordination::on_slot_map_changed() {
   const Directory& directory = node_.directory;
   hub_.cluster_clients.set_map(directory.slot_map().version);
   const auto self = directory.nodes().find(node_.identity.node);

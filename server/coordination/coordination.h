@@ -38,7 +38,7 @@ class Coordination : DataPlanePart {
   void directory_changed();
   void liveness_changed(NodeId peer, bool met);
   void peer_lost(const PeerLoss& loss);
-  void replica_changed(Replica& replica) { size_limits_.follow(replica); }  // It is new, or has got a snapshot.
+  void replica_changed(Replica& replica) { size_limits_.apply_limit_to(replica); }  // It is new, or has got a snapshot.
   void replica_removed(RangeId range) { system_rows_.import_watch().forget(range); }
 
   CommandRouter& router() { return router_; }
@@ -53,7 +53,7 @@ class Coordination : DataPlanePart {
   AdminCommandRunner& admin_commands() { return admin_commands_; }
 
  private:
-  void follow_slot_map();
+  void on_slot_map_changed();
 
   RangeStore& store_;
   RangeRouter& range_router_;

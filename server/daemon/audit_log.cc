@@ -41,7 +41,7 @@ Result<void> AuditLog::start(const std::string& path) {
     sigemptyset(&signals);
     sigaddset(&signals, SIGPIPE);
     pthread_sigmask(SIG_BLOCK, &signals, nullptr);
-    work(stop);
+    run_writer_thread(stop);
     ::close(fd_);
   });
   return {};
@@ -74,7 +74,7 @@ void AuditLog::reopen() {
   changed_.notify_one();
 }
 
-void AuditLog::take_repeated(std::vector<Line>& lines, bool all) {
+void AuditLog::collect_repeat_summaries(std::vector<Line>& lines, bool all) {
   const Instant now = clock_.now();
   std::erase_if(repeated_, [&](const auto& one) {
     if (!all && now < one.second.since + kTogether) return false;
@@ -83,14 +83,14 @@ void AuditLog::take_repeated(std::vector<Line>& lines, bool all) {
   });
 }
 
-void AuditLog::work(const std::stop_token& stop) {
+void AuditLog::run_writer_thread(const std::stop_token& stop) {
   for (bool last = false; !last;) {
     std::unique_lock lock(mutex_);
     changed_.wait_for(lock, stop, std::chrono::seconds(1), [this] { return reopens_ || !waiting_.empty(); });
     last = stop.stop_requested();
     const bool reopens = std::exchange(reopens_, false);
     std::vector<Line> lines = std::exchange(waiting_, {});
-    take_repeated(lines, last || reopens);
+    collect_repeat_summaries(lines, last || reopens);
     lock.unlock();
     if (reopens) open_anew();
     for (const Line& line : lines) write(line);

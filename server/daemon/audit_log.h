@@ -40,8 +40,8 @@ class AuditLog {
     Instant since = 0;
     Line line;  // Its count is the number of repeats that are not written yet.
   };
-  void work(const std::stop_token& stop);
-  void take_repeated(std::vector<Line>& lines, bool all);
+  void run_writer_thread(const std::stop_token& stop);
+  void collect_repeat_summaries(std::vector<Line>& lines, bool all);
   void open_anew();
   void write(const Line& line);
 

@@ -19,7 +19,7 @@ std::string text_of_refusal(NodeId peer, std::string_view refusal) {
 void CertificateWatch::look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport) {
   check_own_certificates(config);
   if (seen_[TlsUse::kPeer] == nullptr) return peers_.clear();
-  try_next_peer(node, transport);
+  test_handshake_with_next_peer(node, transport);
 }
 
 void CertificateWatch::check_own_certificates(const config::NodeConfig& config) {
@@ -33,7 +33,7 @@ void CertificateWatch::check_own_certificates(const config::NodeConfig& config) 
   for (auto& [id, peer] : peers_) peer.due = 0;
 }
 
-void CertificateWatch::try_next_peer(const NodeAdmin& node, PeerTransport& transport) {
+void CertificateWatch::test_handshake_with_next_peer(const NodeAdmin& node, PeerTransport& transport) {
   const Instant now = clock_.now();
   std::map<NodeId, Peer> members;
   const NodeRecord* next = nullptr;
@@ -51,11 +51,11 @@ void CertificateWatch::try_next_peer(const NodeAdmin& node, PeerTransport& trans
   if (next == nullptr) return;
   peers_[next->id].due = now + kTrialEvery;
   transport.try_tls(next->addresses.peer,
-                    [this, id = next->id](const Result<TlsTrial>& trial) { note_trial(id, trial); });
+                    [this, id = next->id](const Result<TlsTrial>& trial) { record_test_handshake(id, trial); });
 }
 
 // A peer that does not answer gives no verdict, so the last one stands.
-void CertificateWatch::note_trial(NodeId id, const Result<TlsTrial>& trial) {
+void CertificateWatch::record_test_handshake(NodeId id, const Result<TlsTrial>& trial) {
   const auto found = peers_.find(id);
   if (found == peers_.end()) return;
   Peer& peer = found->second;

@@ -36,8 +36,8 @@ class CertificateWatch {
   };
 
   void check_own_certificates(const config::NodeConfig& config);
-  void try_next_peer(const NodeAdmin& node, PeerTransport& transport);
-  void note_trial(NodeId id, const Result<TlsTrial>& trial);
+  void test_handshake_with_next_peer(const NodeAdmin& node, PeerTransport& transport);
+  void record_test_handshake(NodeId id, const Result<TlsTrial>& trial);
 
   const NodeTls& tls_;
   const Clock& clock_;

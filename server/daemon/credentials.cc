@@ -31,12 +31,12 @@ Result<void> Credentials::change(const config::NodeConfig& next, const NodeAdmin
 }
 
 void Credentials::look_at_files() {
-  reader_.post([this] { tls_.look(log_line); });
+  reader_.post([this] { tls_.reload_changed_files(log_line); });
 }
 
 void Credentials::schedule_file_check() {
   reader_.run_after(kLookEvery, [this] {
-    tls_.look(log_line);
+    tls_.reload_changed_files(log_line);
     schedule_file_check();
   });
 }

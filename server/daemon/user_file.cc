@@ -64,7 +64,7 @@ void UserFile::save(Users::Table table) {
     if (table->version() == 0 && !exists_) return;
     thread_ = std::jthread([this](const std::stop_token& stop) {
       pthread_setname_np(pthread_self(), "cairn-users");
-      work(stop);
+      run_writer_thread(stop);
     });
   }
   const std::scoped_lock lock(mutex_);
@@ -73,7 +73,7 @@ void UserFile::save(Users::Table table) {
 }
 
 // A table that could not be written is tried again every few seconds.
-void UserFile::work(const std::stop_token& stop) {
+void UserFile::run_writer_thread(const std::stop_token& stop) {
   Users::Table unwritten;
   for (bool last = false; !last;) {
     std::unique_lock lock(mutex_);

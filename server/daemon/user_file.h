@@ -22,7 +22,7 @@ class UserFile {
   void save(Users::Table table);
 
  private:
-  void work(const std::stop_token& stop);
+  void run_writer_thread(const std::stop_token& stop);
   Result<void> write(const acl::UserTable& table);
 
   const std::string dir_, path_;

@@ -17,7 +17,7 @@ template <class Work>
 Halt with_interpreter(Host& host, Work work) {
   std::optional<Interpreter>& interpreter = interpreter_of_thread;
   if (!interpreter) interpreter.emplace();
-  const Halt halt = interpreter->perform(host, [&] { work(*interpreter); });
+  const Halt halt = interpreter->run_metered(host, [&] { work(*interpreter); });
   if (!interpreter->is_reusable()) interpreter.reset();
   return halt;
 }

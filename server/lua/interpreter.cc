@@ -83,7 +83,7 @@ Interpreter::Interpreter() : state_(lua_newstate(allocate_for_lua, nullptr)) {
 
 Interpreter::~Interpreter() { lua_close(state_); }
 
-Halt Interpreter::perform(Host& host, void (*call)(void*), void* work) {
+Halt Interpreter::run_metered(Host& host, void (*call)(void*), void* work) {
   ErasedWork erased{call, work};
   run_state = {};
   lua_pushvalue(state_, 1);
@@ -118,7 +118,7 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   run_state.loading = &library;
   const int status = call_with_error_handler(state_, 0);
   run_state.loading = nullptr;
-  pass_on_halt(status);
+  propagate_halt(status);
   if (status != 0) {
     if (lua_istable(state_, -1)) push_raw_field(state_, lua_gettop(state_), "err");
     return error_from_stack_top(state_, "Error registering functions: ");
@@ -187,7 +187,7 @@ void Interpreter::run(const Program& program, Words keys, Words arguments, RespW
   }
   const int status = call_with_error_handler(state_, is_script ? 0 : 2);
   if (meter.halt != Halt::kNone) return;  // throwing once more would double what a stop costs
-  pass_on_halt(status);
+  propagate_halt(status);
   status == 0 ? write_result(state_, reply) : write_failure(state_, is_script ? program.sha : program.function, reply);
 }
 

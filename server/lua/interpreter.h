@@ -23,8 +23,8 @@ class Interpreter {
   // Calls `work` as one run: under the meter, with the default settings, and where errors of Lua are caught. The other
   // functions are for `work` to call.
   template <class Work>
-  Halt perform(Host& host, Work work) {
-    return perform(
+  Halt run_metered(Host& host, Work work) {
+    return run_metered(
         host, [](void* erased) { (*static_cast<Work*>(erased))(); }, &work);
   }
   bool is_reusable() const { return reusable_; }
@@ -48,7 +48,7 @@ class Interpreter {
     size_t bytes = 0;
   };
 
-  Halt perform(Host& host, void (*call)(void*), void* work);
+  Halt run_metered(Host& host, void (*call)(void*), void* work);
   void enter(Scope scope);
   Result<const Compiled*> find_or_load(const Program& program, Cache& cache);
   // Pushes the Lua function of the script or library function onto the stack.

@@ -20,7 +20,7 @@ void push_copy(lua_State* state, int table) {
 }
 
 // Adds `string` to the table at the top, and gives its functions to all strings as methods.
-void add_strings(lua_State* state) {
+void install_string_library(lua_State* state) {
   const int globals = lua_gettop(state);
   lua_pushliteral(state, "");
   lua_newtable(state);
@@ -43,7 +43,7 @@ void push_common_globals(lua_State* state) {
       {"math", push_math_library},   {"struct", push_struct_library}, {"coroutine", push_coroutine_library},
       {"table", push_table_library}, {"os", push_os_library}};
   push_base_library(state);
-  add_strings(state);
+  install_string_library(state);
   for (const auto& [name, push_library] : kLibraries) {
     push_library(state);
     add_read_only(state, name);

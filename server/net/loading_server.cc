@@ -50,7 +50,7 @@ LoadingServer::~LoadingServer() {
   for (const LoadedClient& client : stop()) ::close(client.fd);
 }
 
-Result<void> LoadingServer::share(int listening) {
+Result<void> LoadingServer::duplicate_listening_socket(int listening) {
   const int fd = ::dup(listening);
   sockaddr_storage address{};
   socklen_t length = sizeof address;
@@ -67,7 +67,7 @@ Result<void> LoadingServer::share(int listening) {
 
 Result<void> LoadingServer::start(int listening) {
   CAIRN_TRY_VOID(readiness_.open());
-  if (listening >= 0) CAIRN_TRY_VOID(share(listening));
+  if (listening >= 0) CAIRN_TRY_VOID(duplicate_listening_socket(listening));
   update_tls_connection_limit();
   if (options_.tls_acceptor != nullptr)
     options_.tls_acceptor->on_accepted([this] { loop_.post([this] { take_accepted(); }); });

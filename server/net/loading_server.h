@@ -52,7 +52,7 @@ class LoadingServer {
 
  private:
   struct Connection;
-  Result<void> share(int listening);
+  Result<void> duplicate_listening_socket(int listening);
   void accept_next();
   void take_accepted();
   void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});

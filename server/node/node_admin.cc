@@ -100,12 +100,14 @@ TabletFacts NodeAdmin::tablet(RangeId range) const {
 }
 
 std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
-  return data_plane_.convergent().copies(range);
+  return data_plane_.convergent().replica_health(range);
 }
 
 std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return data_plane_.convergent().digest(range); }
 
-std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const { return data_plane_.reports().own(range); }
+std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const {
+  return data_plane_.reports().local_report(range);
+}
 
 void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
   data_plane_.reports().gather(range, std::move(done));
@@ -190,7 +192,8 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
 }
 
 void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
-  if (dry_run || directory().level() < kOrdersLevel) return done(reply_of(grant(request, planner_.facts())));
+  if (dry_run || directory().level() < kOrdersLevel)
+    return done(reply_of(plan_operator_request(request, planner_.facts())));
   // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
   // the old result.
   const bool reuses_id =
@@ -202,17 +205,20 @@ void NodeAdmin::request(const Request& request, bool dry_run, std::function<void
           return done(reply_of(
               Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"}));
         if (!reuses_id || !reply.starts_with('+')) return done(std::string(reply));
-        data_plane_.system_rows().spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
+        data_plane_.system_rows().await_visible_on_all_nodes(
+            [done, granted = std::string(reply)](std::string_view) { done(granted); });
       });
 }
 
-Result<DirectoryChange> NodeAdmin::preview(const Request& request) const { return grant(request, planner_.facts()); }
+Result<DirectoryChange> NodeAdmin::preview(const Request& request) const {
+  return plan_operator_request(request, planner_.facts());
+}
 
 void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
   server::find_key_with_prefix(data_plane_.router(), keyspace, prefix, std::move(done));
 }
 
-void NodeAdmin::await_rules(std::function<void()> done) {
+void NodeAdmin::await_prefix_rules(std::function<void()> done) {
   const auto settled = [this] {
     return std::ranges::all_of(directory().keyspaces(), [this](const auto& keyspace) {
       return std::ranges::all_of(keyspace.second.rules, &PrefixRule::active) &&
@@ -221,7 +227,7 @@ void NodeAdmin::await_rules(std::function<void()> done) {
   };
   if (settled()) return done();
   loop_.poll_until(now() + kRulesAwaited, settled, [this, done = std::move(done)] {
-    data_plane_.system_rows().spread([done](std::string_view) { done(); });
+    data_plane_.system_rows().await_visible_on_all_nodes([done](std::string_view) { done(); });
   });
 }
 

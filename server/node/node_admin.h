@@ -158,7 +158,7 @@ class NodeAdmin : NodePart {
   Result<DirectoryChange> preview(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
   // `done` runs when no prefix rule is still being set up and all nodes know the result, or after some seconds.
-  void await_rules(std::function<void()> done);
+  void await_prefix_rules(std::function<void()> done);
   // Runs CAIRN.RANGE, whose arguments must be valid. `done` gets the elements of its reply, which are valid during that
   // call.
   using Elements = std::vector<std::optional<std::string_view>>;

@@ -75,7 +75,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
 }  // namespace
 
 std::vector<Job> NodeAdmin::jobs() const {
-  std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.recovers());
+  std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.is_recovery_pending());
   for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
   const BackupCatalog backups = BackupCatalog::of(directory());
   if (const std::optional<BackupJob>& job = backups.job) {
@@ -102,7 +102,7 @@ void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::str
   if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
   if (job.kind == Job::Kind::kBackup && !job.has_ended())
     return cancel_backup(data_plane_.system_rows(), job, dry_run, wall_ms(), std::move(done));
-  const Result<Request> asked = cancellation(job);
+  const Result<Request> asked = cancellation_request_for(job);
   if (!asked) return done(reply_of(asked.error()));
   request(*asked, dry_run, std::move(done));
 }
@@ -136,7 +136,7 @@ Advice NodeAdmin::advice() const {
     }
   }
   const PlannerFacts planned = planner_.facts();
-  facts.jobs = cluster_jobs(planned, recovery_.recovers());
+  facts.jobs = cluster_jobs(planned, recovery_.is_recovery_pending());
   add_keyspace_facts(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_address_facts(facts);

@@ -33,17 +33,18 @@ std::string_view text_of(pbf_reader& in) {
   return {view.data(), view.size()};
 }
 
-Error wrong(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+Error invalid_remote_request(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
 template <class T, class Decode>
 Result<T> decode_body(std::string_view body, Decode decode) {
   CAIRN_TRY_VOID(unpacked_bytes(body));
   std::string message;
-  if (!snappy::Uncompress(body.data(), body.size(), &message)) return wrong("the body is not in snappy's block format");
+  if (!snappy::Uncompress(body.data(), body.size(), &message))
+    return invalid_remote_request("the body is not in snappy's block format");
   try {
     return decode(pbf_reader(message));
   } catch (const protozero::exception&) {
-    return wrong("the body is not a protobuf message");
+    return invalid_remote_request("the body is not a protobuf message");
   }
 }
 
@@ -60,9 +61,9 @@ class WriteDecoder {
         continue;
       }
       take_series(in.get_message());
-      if (!fault_.empty()) return wrong(std::string(fault_));
+      if (!fault_.empty()) return invalid_remote_request(std::string(fault_));
       if (request_.samples > kSamplesMax || request_.sample_batches.size() > kSeriesMax)
-        return wrong("a request takes at most 1000000 samples of 100000 series");
+        return invalid_remote_request("a request takes at most 1000000 samples of 100000 series");
     }
     std::ranges::sort(request_.sample_batches, {}, &series::SampleBatch::slot);
     return std::move(request_);
@@ -79,9 +80,9 @@ class WriteDecoder {
   // The symbols may stand behind the series. A message of version 1 would look empty, so its field is refused.
   Result<void> take_symbols(pbf_reader in) {
     while (in.next()) {
-      if (in.tag() == 1) return wrong("the body is of version 1, and its Content-Type of version 2");
+      if (in.tag() == 1) return invalid_remote_request("the body is of version 1, and its Content-Type of version 2");
       in.tag_and_type() == nested(4) ? symbols_.push_back(text_of(in)) : in.skip();
-      if (symbols_.size() > kSymbolsMax) return wrong("a request takes at most 1000000 symbols");
+      if (symbols_.size() > kSymbolsMax) return invalid_remote_request("a request takes at most 1000000 symbols");
     }
     return {};
   }
@@ -204,14 +205,14 @@ Result<series::Matcher> decode_matcher(pbf_reader in) {
       default: in.skip();
     }
   }
-  if (type > 3) return wrong("a matcher is of an unknown type");
+  if (type > 3) return invalid_remote_request("a matcher is of an unknown type");
   matcher.negated = type % 2 == 1;
   matcher.pattern = type >= 2;
   return matcher;
 }
 
 Result<series::Search> decode_query(pbf_reader in) {
-  if (in.length() > series::kSearchBytesMax) return wrong("a query takes at most 262144 bytes");
+  if (in.length() > series::kSearchBytesMax) return invalid_remote_request("a query takes at most 262144 bytes");
   series::Search search{{}, {.kind = series::Reading::Kind::kSamples, .skips_empty = true, .all_labels = true}};
   int64_t start = 0, end = 0;
   while (in.next()) {
@@ -225,9 +226,10 @@ Result<series::Search> decode_query(pbf_reader in) {
       default: in.skip();
     }
   }
-  if (search.matchers.size() > series::kMatchersMax) return wrong("a query takes at most 256 matchers");
+  if (search.matchers.size() > series::kMatchersMax)
+    return invalid_remote_request("a query takes at most 256 matchers");
   if (series::Filter::of(series::encode(search.matchers)) == nullptr)
-    return wrong("the pattern of a matcher is malformed, or too large");
+    return invalid_remote_request("the pattern of a matcher is malformed, or too large");
   start = std::max<int64_t>(start, end < 0 ? 1 : 0);  // No sample lies before 1970.
   search.reading.query = {std::to_string(start), std::to_string(std::max<int64_t>(end, 0))};
   return search;
@@ -243,7 +245,7 @@ Result<std::vector<series::Search>> decode_queries(pbf_reader in) {
   while (in.next()) {
     switch (in.tag_and_type()) {
       case nested(1): {
-        if (searches.size() == kQueriesMax) return wrong("a request takes at most 16 queries");
+        if (searches.size() == kQueriesMax) return invalid_remote_request("a request takes at most 16 queries");
         CAIRN_TRY(searches.emplace_back(), decode_query(in.get_message()));
         break;
       }
@@ -254,7 +256,7 @@ Result<std::vector<series::Search>> decode_queries(pbf_reader in) {
       default: in.skip();
     }
   }
-  if (names_types && !takes_samples) return wrong("the request must accept the response type SAMPLES");
+  if (names_types && !takes_samples) return invalid_remote_request("the request must accept the response type SAMPLES");
   return searches;
 }
 
@@ -282,8 +284,9 @@ void write_series(pbf_writer out, const series::Labels& labels, const std::vecto
 Result<size_t> unpacked_bytes(std::string_view body) {
   size_t bytes = 0;
   if (!snappy::GetUncompressedLength(body.data(), body.size(), &bytes))
-    return wrong("the body is not in snappy's block format");
-  if (bytes > kUnpackedBytesMax) return wrong(fmt::format("the body unpacks to {} bytes; the limit is 32 MiB", bytes));
+    return invalid_remote_request("the body is not in snappy's block format");
+  if (bytes > kUnpackedBytesMax)
+    return invalid_remote_request(fmt::format("the body unpacks to {} bytes; the limit is 32 MiB", bytes));
   return bytes;
 }
 

@@ -56,7 +56,7 @@ void FullFollowers::take_next_step(Replica& replica, const consensus::PeerStatus
     case StaleCopy::Step::kFlush: return tablet.flush();
     case StaleCopy::Step::kOffer:
       CAIRN_ASSERT_MSG(facts.match < facts.applied, "a follower that lacks nothing is offered no snapshot");
-      if (snapshots_.offer(replica, {peer.member.node, peer.member.replica})) copy.offered(facts);
+      if (snapshots_.offer(replica, {peer.member.node, peer.member.replica})) copy.on_snapshot_offered(facts);
       return;
     case StaleCopy::Step::kCompact:
       if (compacting_ || storage_.store().space()->reclaims()) return;

@@ -63,7 +63,7 @@ void LogTruncation::truncate_corrupt_logs(const std::vector<RangeId>& damaged, c
   }
 }
 
-bool LogTruncation::rewrite_stuck(const std::vector<RangeId>& pinning, Instant now) {
+bool LogTruncation::rewrite_entries_pinning_log(const std::vector<RangeId>& pinning, Instant now) {
   if (pinning.empty() || now < rewrite_at_) return false;
   size_t rewritten = 0;
   for (const RangeId range : pinning) {

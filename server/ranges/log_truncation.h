@@ -35,7 +35,7 @@ class LogTruncation {
                              const NodeState& node, Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
   // snapshot, so their unapplied entries are written again at its end. True: the log has new records.
-  bool rewrite_stuck(const std::vector<RangeId>& pinning, Instant now);
+  bool rewrite_entries_pinning_log(const std::vector<RangeId>& pinning, Instant now);
 
  private:
   Ranges& ranges_;

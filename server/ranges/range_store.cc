@@ -108,7 +108,7 @@ void RangeStore::tick(Instant now) {
   log_truncation_.truncate_follower_logs(log.pinning_groups(room));
   const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
   log_truncation_.truncate_corrupt_logs(repairs_.damaged(), pinning, node_, now);
-  if (log_truncation_.rewrite_stuck(pinning, now)) log.flush();
+  if (log_truncation_.rewrite_entries_pinning_log(pinning, now)) log.flush();
   if (!log.has_room()) log.flush();  // Makes the log check for free space again.
 }
 
@@ -183,12 +183,12 @@ void RangeStore::flush_system_range() {
 
 void RangeStore::options_changed() {
   if (!storage_.is_open()) return;
-  follow_keyspaces();
+  apply_keyspace_settings();
   storage_.store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
   storage_.store().set_delete_rate(node_.options.store.delete_bytes_per_second);
 }
 
-void RangeStore::follow_keyspaces() {
+void RangeStore::apply_keyspace_settings() {
   // Set the time windows first, because a new strategy picks a compaction at once.
   for (const auto& [id, replica] : ranges_.all()) apply_time_settings(*replica);
   const storage::StrategyKind wanted = node_.compaction_strategy();
@@ -211,7 +211,7 @@ void RangeStore::apply_durability(Replica& replica) {
 
 void RangeStore::apply_time_settings(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
-  const uint64_t import = host_.import_for(replica);
+  const uint64_t import = host_.accepted_import_id(replica);
   // With a feed, DueKeys::protect_from_compaction() decides again at the next entry.
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());

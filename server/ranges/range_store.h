@@ -25,7 +25,7 @@ class RangeStoreHost : public RangeObserver, public ConvergentHost {
  public:
   virtual void log_durable(LogPosition position) = 0;
   virtual void tablet_flushed() = 0;
-  virtual uint64_t import_for(const Replica& replica) = 0;  // Returns the value for Retention::import.
+  virtual uint64_t accepted_import_id(const Replica& replica) = 0;  // Returns the value for Retention::import.
 };
 
 // Thread safety: on the range loop.
@@ -41,8 +41,8 @@ class RangeStore : DataPlanePart {
   void stop();  // Ends all leaderships, which hand their waiting commands back.
 
   void options_changed();
-  void follow_keyspaces();   // Gives each tablet the strategy, compression and retention of its keyspace.
-  void directory_changed();  // Makes the replicas match the directory. Call follow_keyspaces() first.
+  void apply_keyspace_settings();  // Gives each tablet the strategy, compression and retention of its keyspace.
+  void directory_changed();        // Makes the replicas match the directory. Call apply_keyspace_settings() first.
   void flush_system_range();
   void liveness_changed(NodeId peer, bool met);
   void peer_lost(const PeerLoss& loss);

@@ -78,7 +78,7 @@ bool Ranges::established(const Replica& replica) const {
 
 // ---- periodic work ----
 
-void Ranges::attend(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
+void Ranges::mark_for_ticks(const Replica& replica) { attended_.try_emplace(replica.range(), true); }
 
 // Even an idle leader needs ticks if it has to return the leadership to the range's preferred node.
 bool Ranges::needs_ticks(const Replica& replica) const {
@@ -87,7 +87,7 @@ bool Ranges::needs_ticks(const Replica& replica) const {
   return range != kSystemRange && replica.leads() && node_.directory.owner(range) != node_.identity.node;
 }
 
-std::vector<Replica*> Ranges::attended(RangeId after) const {
+std::vector<Replica*> Ranges::replicas_to_tick(RangeId after) const {
   std::vector<Replica*> replicas;
   replicas.reserve(attended_.size());
   for (const auto& [range, worked] : attended_) replicas.push_back(find(range));
@@ -102,7 +102,7 @@ void Ranges::tick() {
   for (auto at = attended_.begin(); at != attended_.end();) {
     Replica& replica = *find(at->first);
     const bool rests = !std::exchange(at->second, false) && !needs_ticks(replica);
-    if (rests) replica.log_driver().rest();
+    if (rests) replica.log_driver().release_idle_buffers();
     at = rests ? attended_.erase(at) : std::next(at);
   }
   auto next = replicas_.upper_bound(visited_);
@@ -125,7 +125,7 @@ ReplicaId Ranges::replica_id(RangeId range, NodeId node, const consensus::Messag
                   heard != heard_.end() ? heard->second : ReplicaId{});
 }
 
-Replica* Ranges::addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message) {
+Replica* Ranges::find_message_recipient(NodeId from, const ConsensusFrame& frame, const consensus::Message& message) {
   Replica* replica = find(frame.range);
   if (replica == nullptr || replica->id() != frame.to) return nullptr;
   const sharding::RangeDescriptor* row = node_.directory.find_range(frame.range);
@@ -192,7 +192,8 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
 
 // Starts a replica whose log has lost acknowledged entries. It resumes at the tablet's position, and its leader decides
 // when it counts for quorums again.
-void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state) {
+void Ranges::reset_state_after_log_loss(RangeId range, const storage::Tablet& tablet,
+                                        consensus::RecoveredState& state) {
   const storage::AppliedPosition& position = tablet.flushed();
   state.suspect = true;
   state.entries.clear();
@@ -206,7 +207,7 @@ void Ranges::begin_suspect(RangeId range, const storage::Tablet& tablet, consens
   storage_.log().compact_to(range, {position.index, position.term, state.start_configuration.encode()});
 }
 
-Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId id) {
+Result<Replica*> Ranges::start_new_replica(const sharding::RangeDescriptor& range, ReplicaId id) {
   storage_.log().create_group(range.id, id, encoded(range));
   consensus::RecoveredState state;
   if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
@@ -214,7 +215,7 @@ Result<Replica*> Ranges::begin(const sharding::RangeDescriptor& range, ReplicaId
   CAIRN_TRY(storage::Tablet * tablet, storage_.store().create(range.id));
   // A corrupt log may have held this replica's votes and entries. It starts as suspect, so that it cannot vote twice.
   const bool convergent = consensus::is_convergent(range.keyspace_id);
-  if ((repairs_.log_damaged && !convergent) || outlived_its_log) begin_suspect(range.id, *tablet, state);
+  if ((repairs_.log_damaged && !convergent) || outlived_its_log) reset_state_after_log_loss(range.id, *tablet, state);
   return &add(range, id, std::move(state), *tablet);
 }
 
@@ -227,7 +228,7 @@ bool Ranges::may_create_replica(const sharding::RangeDescriptor& range) const {
   return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
 }
 
-void Ranges::record(const sharding::RangeDescriptor& range) {
+void Ranges::record_descriptor_in_log(const sharding::RangeDescriptor& range) {
   storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
 }
 
@@ -239,7 +240,7 @@ void Ranges::add_from_split_or_merge(const sharding::RangeDescriptor& range, Bir
   state.start_configuration = voters_only(range.members);
   state.time_ms = tablet.flushed().time_ms;
   storage_.log().compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
-  if (repairs_.log_damaged) begin_suspect(range.id, tablet, state);
+  if (repairs_.log_damaged) reset_state_after_log_loss(range.id, tablet, state);
   Replica& born = add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
   if (birth == Birth::kInherits) born.step(consensus::Inherit{});
   newborn_.insert(range.id);
@@ -266,7 +267,7 @@ void Ranges::campaign(RangeId range, Instant until) {
 // Creates the local replica for a descriptor that the system range has applied. Does nothing if the log already has a
 // record or a tombstone of that replica.
 Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
-  if (!may_create_replica(row) || splits_and_merges_.makes(row)) return {};
+  if (!may_create_replica(row) || splits_and_merges_.try_create_by_local_merge(row)) return {};
   // If the parent range is here, its split will create this replica without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
@@ -279,7 +280,7 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
   const auto grave = tombstones_.find(row.id);
   if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || repairs_.log_damaged))
     id = std::max(id, grave != tombstones_.end() ? grave->second : id).next();
-  CAIRN_TRY(const Replica* replica, begin(row, id));
+  CAIRN_TRY(const Replica* replica, start_new_replica(row, id));
   loop_.note(LogLevel::kInfo, row.id,
              fmt::format("{}replica created, {}", replica->blank() ? "blank " : "", sharding::bounds_text(row)));
   // The preferred leader campaigns first, which avoids split votes in a new range.
@@ -315,7 +316,7 @@ Result<void> Ranges::begin_system() {
   // The node id serves as the replica id, because node ids are never reused and a node joins the system range only
   // once.
   const ReplicaId replica{node_.identity.node.value};
-  CAIRN_TRY_VOID(begin(system, replica));
+  CAIRN_TRY_VOID(start_new_replica(system, replica));
   return {};
 }
 
@@ -329,7 +330,7 @@ bool Ranges::is_replaced(const Replica& replica) const {
   return now != nullptr && now->generation > shape.generation;
 }
 
-bool Ranges::is_named(const Replica& replica, const sharding::RangeDescriptor& row) const {
+bool Ranges::is_listed_in_descriptor(const Replica& replica, const sharding::RangeDescriptor& row) const {
   return row.replica_on(node_.identity.node) == replica.shape().replica_on(node_.identity.node);
 }
 
@@ -342,7 +343,8 @@ bool Ranges::is_obsolete(const Replica& replica) const {
     return true;
   if (const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range())) {
     if (replica.convergent())
-      return !is_named(replica, *row) && row->serial >= replica.shape().serial && !convergent_.keeps(row->id);
+      return !is_listed_in_descriptor(replica, *row) && row->serial >= replica.shape().serial &&
+             !convergent_.must_keep_for_handover(row->id);
     if (CAIRN_PLANTED("destroyed-when-ordered") && !row->order.members.empty()) {
       return !voters_only(row->order.members).is_voter(node_.identity.node);
     }
@@ -412,7 +414,7 @@ void Ranges::reconcile() {
     }
   }
   if (!needless.empty()) destroy_all(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
-  if (needless.size() > kReplicasATurn) return shapes_changed();
+  if (needless.size() > kReplicasATurn) return descriptors_changed();
   const auto prepared = prepare_tablets();
   if (!prepared && prepared.error().code != ErrorCode::kNoSpace) {
     return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));
@@ -422,7 +424,7 @@ void Ranges::reconcile() {
   const bool more = prepared && *prepared;
   for (const auto& [id, row] : node_.directory.ranges()) {
     const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
-    if (late && may_create_replica(row)) return shapes_changed();
+    if (late && may_create_replica(row)) return descriptors_changed();
     const auto created = create(row);
     if (created) continue;
     reconciled_ = 0;
@@ -433,7 +435,7 @@ void Ranges::reconcile() {
   rebuild_range_map();
 }
 
-void Ranges::shapes_changed() {
+void Ranges::descriptors_changed() {
   rebuild_range_map();
   reconciled_ = 0;
   loop_.run_later([this] { reconcile(); });

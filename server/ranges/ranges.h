@@ -59,7 +59,7 @@ class Ranges : DataPlanePart {
   Result<void> recover(storage::LogRecovery& recovery);
   Result<void> begin_system();  // Makes the replica of the system range, unless there is one.
   void reconcile();             // Creates and destroys replicas until they match the directory.
-  void shapes_changed();        // Call it when the bounds of a local replica have changed, before any command runs.
+  void descriptors_changed();   // Call it when the bounds of a local replica have changed, before any command runs.
   void tick();
 
   const Replicas& all() const { return replicas_; }
@@ -80,12 +80,12 @@ class Ranges : DataPlanePart {
   bool established(const Replica& replica) const;
   // Whether the range's metadata still lists this convergent replica. False: the replica was removed, although its node
   // may have got a new replica of the range.
-  bool is_named(const Replica& replica, const sharding::RangeDescriptor& row) const;
+  bool is_listed_in_descriptor(const Replica& replica, const sharding::RangeDescriptor& row) const;
 
   // The replicas that periodic work looks at: the busy ones, and some idle ones in rotation. Those with a range id
   // above `after` come first.
-  std::vector<Replica*> attended(RangeId after = {}) const;
-  void attend(const Replica& replica);  // The replica has worked, so periodic work looks at it.
+  std::vector<Replica*> replicas_to_tick(RangeId after = {}) const;
+  void mark_for_ticks(const Replica& replica);  // The replica has worked, so periodic work looks at it.
   // Makes periodic work visit the idle replicas sooner, because the cluster has changed.
   void stir() { hurried_ = replicas_.size(); }
 
@@ -93,12 +93,13 @@ class Ranges : DataPlanePart {
   ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
   // Returns the local replica that a consensus message is for. Null: the message is to be dropped, because the range is
   // unknown, or its sender or receiver is a replica that has been removed or replaced.
-  Replica* addressed(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
+  Replica* find_message_recipient(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
 
   // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
   // in the way.
   bool may_create_replica(const sharding::RangeDescriptor& range) const;
-  void record(const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
+  void record_descriptor_in_log(
+      const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   // Starts a replica whose tablet a split or merge has made.
   void add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth);
@@ -122,9 +123,9 @@ class Ranges : DataPlanePart {
                                                       consensus::RecoveredState state);
   Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                storage::Tablet& tablet);
-  void begin_suspect(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
+  void reset_state_after_log_loss(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
   // Starts a replica that the log does not know yet.
-  Result<Replica*> begin(const sharding::RangeDescriptor& range, ReplicaId id);
+  Result<Replica*> start_new_replica(const sharding::RangeDescriptor& range, ReplicaId id);
   Result<void> create(const sharding::RangeDescriptor& row);
   Result<bool> prepare_tablets();  // True: more tablets are to be made.
   void campaign(RangeId range, Instant until);
@@ -156,9 +157,10 @@ class Ranges : DataPlanePart {
   std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.
   std::set<RangeId> newborn_;
   std::map<RangeId, InheritedKeys> inherited_keys_;
-  std::map<RangeId, bool> attended_;  // The replicas of attended(). True: the replica has worked since the last tick.
-  size_t hurried_ = 0;                // Periodic work makes this many more visits to idle replicas at the faster pace.
-  RangeId visited_;                   // The last idle replica that periodic work has visited.
+  std::map<RangeId, bool>
+      attended_;        // The replicas of replicas_to_tick(). True: the replica has worked since the last tick.
+  size_t hurried_ = 0;  // Periodic work makes this many more visits to idle replicas at the faster pace.
+  RangeId visited_;     // The last idle replica that periodic work has visited.
   // Remote replicas that have sent messages, but that the local configuration does not know yet.
   std::map<std::pair<RangeId, NodeId>, ReplicaId> heard_;
 };

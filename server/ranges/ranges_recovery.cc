@@ -124,7 +124,7 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
       loop_.note(LogLevel::kError, id,
                  fmt::format("the log ends at {}, before the tablet's index {}", last.value, state.applied.value));
     }
-    begin_suspect(id, *tablet, state);
+    reset_state_after_log_loss(id, *tablet, state);
   }
   add(*descriptor, group.replica, std::move(state), *tablet);
   return {};

@@ -40,7 +40,7 @@ void ReplicaRepairs::tick() {
     ask_at = at + kRepairPause;
     snapshots_.ask(*replica, replica->core().leader());
   }
-  for (const Replica* replica : ranges_.attended()) watch(*replica);
+  for (const Replica* replica : ranges_.replicas_to_tick()) watch(*replica);
   if ((log_damaged || !manifests_.empty()) && all_repaired()) remove_leftovers();
 }
 

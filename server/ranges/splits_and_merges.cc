@@ -27,7 +27,7 @@ storage::RowSum keys_of_parent(Ranges& ranges, Replica& parent) {
   return is_uncounted ? inherited->second.sum : parent.tablet().row_sum();
 }
 
-Birth birth_of(const sharding::RangeDescriptor& right, const consensus::ReplicatedLog& parent) {
+Birth initial_role_after_split(const sharding::RangeDescriptor& right, const consensus::ReplicatedLog& parent) {
   if (parent.role() != consensus::Role::kLeader) return Birth::kFollows;
   return parent.term() == right.begins_term ? Birth::kInherits : Birth::kCampaigns;
 }
@@ -41,7 +41,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
   storage::Reshape what{{left.id}, right.start_key, {child_of(left)}, at};
   if (both) {
     what.children.push_back(child_of(right));
-    ranges_.record(right);
+    ranges_.record_descriptor_in_log(right);
   }
   auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
                                     keys = keys_of_parent(ranges_, parent)](const Result<void>& result) {
@@ -53,9 +53,9 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
     if (both) {
       ranges_.inherited_keys()[parent.range()] = {right.generation, keys};
       ranges_.inherited_keys()[right.id] = {right.generation, {}};
-      ranges_.add_from_split_or_merge(right, birth_of(right, parent.core()));
+      ranges_.add_from_split_or_merge(right, initial_role_after_split(right, parent.core()));
     }
-    ranges_.shapes_changed();
+    ranges_.descriptors_changed();
     host_.touch(parent);
     loop_.note(LogLevel::kInfo, parent.range(),
                fmt::format("{} are range {} now, after {} us", sharding::bounds_text(right), right.id.value,
@@ -66,7 +66,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
   }));
 }
 
-bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
+bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor& row) {
   if (const auto known = merges_.find(row.id); known != merges_.end()) return known->second == Merge::kUnderWay;
   // A local merge needs the new range's initial descriptor, from which the other replicas have started too.
   if (row.made_from.empty() || row.serial != 0 || storage_.store().find(row.id) != nullptr) return false;
@@ -80,7 +80,7 @@ bool SplitsAndMerges::makes(const sharding::RangeDescriptor& row) {
   }
   merges_[row.id] = Merge::kUnderWay;
   for (Replica* parent : parents) parent->applier().begin_reshape();
-  ranges_.record(row);
+  ranges_.record_descriptor_in_log(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
   const storage::RowSum keys = keys_of_parent(ranges_, *parents[0]) + keys_of_parent(ranges_, *parents[1]);
@@ -101,7 +101,7 @@ void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<
     ranges_.add_from_split_or_merge(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
     ranges_.destroy(left);
     ranges_.destroy(right);
-    ranges_.shapes_changed();
+    ranges_.descriptors_changed();
     return loop_.note(LogLevel::kInfo,
                       fmt::format("ranges {} and {} are range {} now", left.value, right.value, row.id.value));
   }
@@ -111,7 +111,7 @@ void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<
   loop_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
     merges_.erase(id);
     if (damaged) merges_[id] = Merge::kDamaged;  // The merged replica will start empty, and get a snapshot.
-    ranges_.shapes_changed();
+    ranges_.descriptors_changed();
   });
 }
 

@@ -17,7 +17,7 @@ class SplitsAndMerges : DataPlanePart {
   void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
   // Whether the local replica of the range `row` is to come from merging two local replicas. The call may begin that
   // merge.
-  bool makes(const sharding::RangeDescriptor& row);
+  bool try_create_by_local_merge(const sharding::RangeDescriptor& row);
 
  private:
   void merged(const sharding::RangeDescriptor& row, const Result<void>& result);

@@ -13,7 +13,7 @@ constexpr Duration kGuessLasts = 3600 * kSecond, kGuessOfChangedCopyLasts = 60 *
 }  // namespace
 
 // Snapshots are offered during a pause in the writes, so that a series of deletions costs one snapshot and not many.
-bool StaleCopy::round_is_open(const Facts& facts) {
+bool StaleCopy::is_time_to_offer_snapshot(const Facts& facts) {
   if (!match_) round_at_ = facts.now + kRoundOfBusyRangeEvery;
   if (std::exchange(match_, facts.match) != facts.match) {
     waits_until_ = std::max(waits_until_, facts.now + kLeftOutAfter);
@@ -30,7 +30,7 @@ bool StaleCopy::round_is_open(const Facts& facts) {
 }
 
 StaleCopy::Step StaleCopy::next(const Facts& facts) {
-  if (!round_is_open(facts)) return Step::kWait;
+  if (!is_time_to_offer_snapshot(facts)) return Step::kWait;
   if (facts.flushed < *round_) return Step::kFlush;
   if (facts.refused_bytes) {
     stale_bytes_ = *facts.refused_bytes;
@@ -45,7 +45,7 @@ StaleCopy::Step StaleCopy::next(const Facts& facts) {
   return Step::kWait;
 }
 
-void StaleCopy::offered(const Facts& facts) {
+void StaleCopy::on_snapshot_offered(const Facts& facts) {
   stale_bytes_ = facts.bytes;
   offered_at_ = facts.now;
   guess_ends_ = facts.now + kGuessLasts;

@@ -32,11 +32,11 @@ class StaleCopy {
 
   // Returns the same step until it is reported as done, so the caller may postpone it.
   Step next(const Facts& facts);
-  void offered(const Facts& facts);
+  void on_snapshot_offered(const Facts& facts);
   void compacted(const Facts& before, bool succeeded, Instant now);
 
  private:
-  bool round_is_open(const Facts& facts);
+  bool is_time_to_offer_snapshot(const Facts& facts);
 
   std::optional<LogIndex> match_;
   LogIndex applied_;

@@ -13,7 +13,7 @@ namespace cairn::server {
 bool ActiveExpiry::delete_due_keys(size_t keys_max) {
   if (!runner_.leads()) return false;
   runner_.begin_turn();
-  runner_.write_stager().reclaim();
+  runner_.write_stager().reclaim_orphaned_rows();
   if (replica_.retention.import != 0 || runner_.participant().write_holder() != 0) return false;
   DueKeys& due = replica_.due_keys;
   const bool more = due.refill(batches_.turn_ms(), keys_max);

@@ -58,21 +58,21 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
 void send_keepalives_while(ReplicaHost& host, const ReplyTarget& target, const std::weak_ptr<void>& waiting) {
   host.loop().run_after(kSecond, [&host, target, waiting] {
     if (waiting.expired()) return;
-    host.replies().still_queued(target);
+    host.replies().send_queued_keepalive(target);
     send_keepalives_while(host, target, waiting);
   });
 }
 
 // Evaluates a read in the background, and again whenever it has had to wait for memory. `done` gets the last run.
-void evaluate_when_memory_allows(ReplicaHost& host, const ReplyTarget& target,
-                                 const std::shared_ptr<DetachedCommand>& command,
-                                 const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
+void evaluate_with_memory_retries(ReplicaHost& host, const ReplyTarget& target,
+                                  const std::shared_ptr<DetachedCommand>& command,
+                                  const std::function<void(const std::shared_ptr<DetachedCommand>&)>& done) {
   const auto evaluated = [&host, target, command, done] {
     const WorkMemory& memory = command->counted_memory();
     if (!memory.must_wait()) return done(command);
     if (target.kind == ReplyTarget::Kind::kPeer) send_keepalives_while(host, target, command);
     const auto start = [&host, target, command, done](MemoryReservation turn) {
-      if (turn.bytes() != 0) return evaluate_when_memory_allows(host, target, command->again(std::move(turn)), done);
+      if (turn.bytes() != 0) return evaluate_with_memory_retries(host, target, command->again(std::move(turn)), done);
       command->reply() = error_reply(command->counted_memory().refuse());
       done(command);
     };
@@ -90,7 +90,7 @@ bool BackgroundCommands::is_too_large_for_loop(const CommandCall& call) const {
                               [&](std::string_view a) { return a.size() > replica_.options.whole_bytes_max; });
 }
 
-bool BackgroundCommands::may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const {
+bool BackgroundCommands::may_list_keys_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const {
   return unapplied_ == 0 && !runner_.participant().has_intents() && queues_.last_before(waiting, &sender) == nullptr;
 }
 
@@ -209,7 +209,7 @@ void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
     host.replies().deliver(target, command->reply());
     host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
   };
-  evaluate_when_memory_allows(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
+  evaluate_with_memory_retries(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
   runner_.finish(waiting);
 }
 
@@ -238,7 +238,7 @@ void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (!(validated != nullptr ? validate(waiting, *validated) : holds_all_used_keys(waiting))) return;
+  if (!(validated != nullptr ? validate_used_keys(waiting, *validated) : holds_all_used_keys(waiting))) return;
   if (command.leader_wanted() || must_block_on_loop(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
@@ -264,11 +264,11 @@ void BackgroundCommands::end(WaitingCommand& waiting) {
 
 void BackgroundCommands::note_effects(std::string_view operations) {
   storage::BatchReader reader(operations);
-  for (storage::Op op; reader.next(op);) written_.note(sharding::key_prefix_of(op.key));
+  for (storage::Op op; reader.next(op);) written_.record_write(sharding::key_prefix_of(op.key));
 }
 
-void BackgroundCommands::note_staged(std::string_view rows_prefix) {
-  if (validates_any()) written_.note_staged(sharding::key_prefix_of(rows_prefix));
+void BackgroundCommands::record_staged_write(std::string_view rows_prefix) {
+  if (validates_any()) written_.record_staged_write(sharding::key_prefix_of(rows_prefix));
 }
 
 void BackgroundCommands::propose_ready() {
@@ -309,9 +309,9 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
-  if (batches_.has_open() || batches_.awaits_commits(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
+  if (batches_.has_open() || batches_.must_wait_for_log(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
     return false;
-  if (!batches_.admits_effects(command.fence())) {
+  if (!batches_.is_import_fence_unchanged(command.fence())) {
     runner_.start_again_later(waiting);
     return true;
   }
@@ -321,13 +321,13 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
   runner_.begin_turn();
   const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
-  runner_.evaluator().note_detached(operations, command.database_use());
+  runner_.evaluator().record_background_effects(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());
   if (command.take_index_work()) {  // Index maintenance can read these writes only once they are applied.
     batches_.after(runner_.evaluator().pending().batch_number(),
                    [this] { replica_.host.maintain_indexes(replica_.range, false); });
   }
-  runner_.write_stager().close(waiting, command.effects());
+  runner_.write_stager().mark_write_finished(waiting, command.effects());
   replica_.metrics.lookups.add(command.lookups());
   if (call.place.needs_all_keys) {
     // A command with bulk rows did not fit into one log entry, so it would also be too large for a transaction.
@@ -349,7 +349,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
 }
 
 // False: the command runs again, because a key that it did not hold was written meanwhile, or others have that key.
-bool BackgroundCommands::validate(WaitingCommand& waiting, Validated& validated) {
+bool BackgroundCommands::validate_used_keys(WaitingCommand& waiting, Validated& validated) {
   DetachedCommand& command = *waiting.detached;
   const KeyNames keys = command.take_used_keys();
   waiting.lists_keys = waiting.lists_keys || command.listed_keys;

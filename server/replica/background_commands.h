@@ -35,10 +35,11 @@ class BackgroundCommands {
 
   // Whether a script on the event loop may list keys, which requires that all earlier writes are visible there.
   // `waiting` is null if it has not had to wait.
-  bool may_list_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
+  bool may_list_keys_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
   bool validates_any() const { return written_.has_runs(); }
   void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
-  void note_staged(std::string_view rows_prefix);  // Notes that a command has taken this version of a key for its rows.
+  void record_staged_write(
+      std::string_view rows_prefix);  // Notes that a command has taken this version of a key for its rows.
   size_t script_count() const;
   // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
   size_t end_scripts(Duration least, std::string_view reply);
@@ -69,7 +70,7 @@ class BackgroundCommands {
   void start(WaitingCommand& waiting);
   void read_without_holding_keys(WaitingCommand& waiting);
   void on_step_done(WaitingCommand& waiting);
-  bool validate(WaitingCommand& waiting, Validated& validated);
+  bool validate_used_keys(WaitingCommand& waiting, Validated& validated);
   bool validate_listing(WaitingCommand& waiting);
   bool holds_all_used_keys(WaitingCommand& waiting);
   bool propose(WaitingCommand& waiting);

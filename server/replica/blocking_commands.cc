@@ -11,7 +11,7 @@ constexpr size_t kWakesAtOnce = 1000;  // After this many woken clients, the eve
 bool found_nothing(const Evaluation& result, std::string_view reply) {
   return result.outcome == Evaluation::Outcome::kReplied && reply == verdict_text(Verdict::kNothing);
 }
-bool has_taken(const Evaluation& result, std::string_view reply) {
+bool has_consumed_element(const Evaluation& result, std::string_view reply) {
   return result.effect_bytes > 0 && reply.starts_with(verdict_text(Verdict::kReply)) &&
          !CAIRN_PLANTED("pop-without-receipt");
 }
@@ -30,7 +30,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
   BlockingTicket& ticket = attempt->ticket;
   const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
-    runner.batches().repeat(call, *receipt);
+    runner.batches().reply_from_receipt(call, *receipt);
     return ReplyDelivery::kDeferred;
   }
   if (ticket.term != term_.value) {
@@ -38,7 +38,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
     put_varint(verdict, term_.value);
     return answer(verdict);
   }
-  if (!waiters_.admit(ticket) || (receipt != nullptr && receipt->command > ticket.command))
+  if (!waiters_.record_attempt_if_latest(ticket) || (receipt != nullptr && receipt->command > ticket.command))
     return answer(verdict_text(Verdict::kAgain));
 
   bool were_empty = false;
@@ -68,13 +68,15 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
   }
-  if (has_taken(result, text)) replica_.receipts.add(ticket, text, runner.evaluator().pending().batch_number());
+  if (has_consumed_element(result, text))
+    replica_.receipts.add(ticket, text, runner.evaluator().pending().batch_number());
   return runner.conclude(call, reply, start, result, waiting);
 }
 
 void BlockingCommands::withdraw_early(const CommandCall& call) {
   const auto attempt = call.spec == &kAttemptCommand ? Attempt::parse(call.argv) : std::nullopt;
-  if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw) (void)waiters_.admit(attempt->ticket);
+  if (attempt && attempt->ticket.mode == BlockingTicket::Mode::kWithdraw)
+    (void)waiters_.record_attempt_if_latest(attempt->ticket);
 }
 
 ReplyDelivery BlockingCommands::add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys,
@@ -111,7 +113,8 @@ ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const Comma
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
     return ReplyDelivery::kDeferred;
   }
-  if (has_taken(result, text)) replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
+  if (has_consumed_element(result, text))
+    replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
   if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr) == ReplyDelivery::kWritten)
@@ -137,7 +140,7 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
       attempt = Attempt::parse(call.argv);
     }
     if (!attempt) continue;
-    std::vector<std::string_view> words = for_one_key(*attempt->spec, attempt->argv, attempt->wait, key);
+    std::vector<std::string_view> words = narrow_command_to_key(*attempt->spec, attempt->argv, attempt->wait, key);
     words.insert(words.begin(), {kWakeCommand.name, call.argv[1]});
     // If the wake-up is refused, the key is checked again when the client's node renews its attempt.
     std::string unused;

@@ -30,8 +30,8 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
                  {leadership.term(), ++replica.leaderships, replica.audience.get(),
                   replica.convergent() ? &replica.host.row_steps() : nullptr,
                   [this](std::string_view key) { return is_free(key, evaluating_); },
-                  [this] { return background_.may_list_on_loop(evaluating_, *evaluating_for_); }, replica.script_us,
-                  replica.evaluations, &replica.uses}),
+                  [this] { return background_.may_list_keys_on_loop(evaluating_, *evaluating_for_); },
+                  replica.script_us, replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
 
@@ -58,8 +58,9 @@ bool CommandRunner::log_is_full() const {
 }
 
 bool CommandRunner::idle() const {
-  return queues_.all().empty() && write_stager_.swept() && participant_.idle() && batches_.feed().is_current() &&
-         replica_.tablet.row_sum().expiring == 0 && (replica_.shape.index_version == 0 || maintained_ == index_state());
+  return queues_.all().empty() && write_stager_.swept() && participant_.idle() &&
+         batches_.feed().has_current_settings() && replica_.tablet.row_sum().expiring == 0 &&
+         (replica_.shape.index_version == 0 || maintained_ == index_state());
 }
 
 Replica::Backlog CommandRunner::backlog() const {
@@ -81,7 +82,7 @@ void CommandRunner::send_queue_keepalives() {
     return;
   reassured_at_ = now;
   for (const ReplyTarget& target : queues_.keepalive_targets(now - kReassureEvery, batches_.feed().holds_writes()))
-    replica_.replies.still_queued(target);
+    replica_.replies.send_queued_keepalive(target);
 }
 
 void CommandRunner::continue_waiting_work() {
@@ -91,8 +92,8 @@ void CommandRunner::continue_waiting_work() {
   if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admits_writes(replica_.self) &&
       replica_.admission.has_memory_for_large())
     resume_held();
-  write_stager_.serve();
-  participant_.serve();
+  write_stager_.advance_staged_writes();
+  participant_.retry_lock_waiters();
   leadership_.blocking().serve(*this);
 }
 
@@ -229,7 +230,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (broken_off) write_stager_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
-  if (participant_.holds_back(call, &waiting)) return participant_.hold(waiting);
+  if (participant_.holds_back(call, &waiting)) return participant_.wait_for_lock(waiting);
   if (counts_keys(call)) {
     internal_.count_keys(call);
     return ended() ? void() : finish(waiting);

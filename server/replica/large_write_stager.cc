@@ -13,23 +13,23 @@ constexpr uint64_t kEntriesPending = 6;  // The most uncommitted entries with ch
 
 void LargeWriteStager::begin() {
   if (!CAIRN_PLANTED("chunks-are-not-listed")) scan_.begin();
-  sweep();
+  delete_abandoned_rows();
 }
 
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
-    for (const LongString& text : waiting.state.chunked) runner_.background().note_staged(text.rows_prefix());
+    for (const LongString& text : waiting.state.chunked) runner_.background().record_staged_write(text.rows_prefix());
   }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
 }
 
-void LargeWriteStager::serve() {
+void LargeWriteStager::advance_staged_writes() {
   for (const uint64_t id : std::exchange(chunks_done_, {})) {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
   }
-  if (has_work() && runner_.leads()) sweep();
+  if (has_work() && runner_.leads()) delete_abandoned_rows();
   while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memory() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
     if (WaitingCommand* waiting = front_if_runnable(chunking_)) propose_chunks(*waiting);
@@ -68,7 +68,7 @@ void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
     bytes += text->put_chunk(batch, chunk_bytes);
     if (text->complete()) ++text;
   }
-  if (open_chunks_.size() != listed_before) write_list(batch);
+  if (open_chunks_.size() != listed_before) store_unfinished_prefixes(batch);
   chunks_pending_ += bytes;
   replica_.metrics.chunk_bytes.add_owned(bytes);
   const bool last = text == waiting.state.chunked.end();
@@ -88,9 +88,9 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   const DetachedCommand& command = *waiting.detached;
   runner_.evaluator().reserve_versions(command.last_version());
   if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) {
-    write_list(batch);
+    store_unfinished_prefixes(batch);
     if (!CAIRN_PLANTED("bulk-rows-share-a-version")) {
-      for (const std::string& prefix : command.bulk_prefixes()) runner_.background().note_staged(prefix);
+      for (const std::string& prefix : command.bulk_prefixes()) runner_.background().record_staged_write(prefix);
     }
   }
   batch.append(command.piece());
@@ -101,7 +101,7 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
 void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {
   size_t kept = 0;
   for (const LongString& text : waiting.state.chunked) kept += text.used ? open_chunks_.erase(text.rows_prefix()) : 0;
-  if (kept != 0 && !CAIRN_PLANTED("used-chunks-stay-listed")) write_list(runner_.open_batch());
+  if (kept != 0 && !CAIRN_PLANTED("used-chunks-stay-listed")) store_unfinished_prefixes(runner_.open_batch());
 }
 
 void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
@@ -111,30 +111,30 @@ void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
     CAIRN_ASSERT_MSG(!was_listed || !text.used, "the next leader would delete chunks that a row refers to");
     if (text.proposed != 0 && !text.used) abandoned_.insert(text.rows_prefix());
   }
-  if (abandoned_.size() != abandoned_before && runner_.leads()) sweep();
+  if (abandoned_.size() != abandoned_before && runner_.leads()) delete_abandoned_rows();
   queues_.set_chunked_bytes(waiting, 0);
   waiting.state.chunked.clear();
   waiting.state.owners.clear();
 }
 
-void LargeWriteStager::close(const WaitingCommand& waiting, storage::WriteBatch& last) {
-  if (open_.erase(waiting.id) != 0) write_list(last);
+void LargeWriteStager::mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& last) {
+  if (open_.erase(waiting.id) != 0) store_unfinished_prefixes(last);
 }
 
 void LargeWriteStager::abandon(const WaitingCommand& waiting) {
   if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
 }
 
-void LargeWriteStager::sweep() {
+void LargeWriteStager::delete_abandoned_rows() {
   if (load()) remove(std::exchange(abandoned_, {}));
 }
 
-void LargeWriteStager::reclaim() {
-  sweep();
+void LargeWriteStager::reclaim_orphaned_rows() {
+  delete_abandoned_rows();
   scan_.advance();
 }
 
-Prefixes LargeWriteStager::listed() const {
+Prefixes LargeWriteStager::unfinished_write_prefixes() const {
   Prefixes all = abandoned_;
   all.insert(open_chunks_.begin(), open_chunks_.end());
   for (const auto& [command, prefixes] : open_) all.insert(prefixes.begin(), prefixes.end());
@@ -143,16 +143,16 @@ Prefixes LargeWriteStager::listed() const {
 
 void LargeWriteStager::remove(const Prefixes& unlisted) {
   for (const std::string& prefix : unlisted) runner_.open_batch().remove_prefix(prefix);
-  if (!unlisted.empty()) write_list(runner_.open_batch());
+  if (!unlisted.empty()) store_unfinished_prefixes(runner_.open_batch());
 }
 
-void LargeWriteStager::write_list(storage::WriteBatch& batch) const {
+void LargeWriteStager::store_unfinished_prefixes(storage::WriteBatch& batch) const {
   std::string row;
-  for (const std::string& prefix : listed()) put_bytes(row, prefix);
+  for (const std::string& prefix : unfinished_write_prefixes()) put_bytes(row, prefix);
   row.empty() ? batch.remove(kOpenPrefixesRow) : batch.put(kOpenPrefixesRow, row);
 }
 
-void LargeWriteStager::read_list(std::string_view row) {
+void LargeWriteStager::decode_unfinished_prefixes(std::string_view row) {
   loaded_ = true;
   for (Decoder in(row); in.ok() && !in.at_end();) {
     if (const std::string_view prefix = in.bytes(); !prefix.empty()) abandoned_.emplace(prefix);
@@ -165,7 +165,7 @@ bool LargeWriteStager::load() {
   const storage::Lookup row = may_exist ? replica_.tablet.get(kOpenPrefixesRow) : storage::Lookup();
   loading_ = row.state == storage::Lookup::State::kNeedsDisk;
   if (!loading_) {
-    read_list(row.state == storage::Lookup::State::kFound ? row.value : "");
+    decode_unfinished_prefixes(row.state == storage::Lookup::State::kFound ? row.value : "");
     return true;
   }
   storage::FetchRequest request;
@@ -173,7 +173,7 @@ bool LargeWriteStager::load() {
   replica_.tablet.fetch(std::move(request), life_.guard([this](Result<storage::FetchResult> result) {
     loading_ = false;
     replica_.touch();
-    if (result) return read_list(result->rows[0].value_or(""));
+    if (result) return decode_unfinished_prefixes(result->rows[0].value_or(""));
     for (LazyQueue<uint64_t>* line : {&chunking_, &bulk_}) {
       for (const uint64_t id : std::exchange(*line, {})) {
         if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());

@@ -32,16 +32,17 @@ class LargeWriteStager {
   void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
   // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `last` log
   // entry.
-  void close(const WaitingCommand& waiting, storage::WriteBatch& last);
-  // Lets sweep() delete the rows that a cancelled command has already written.
+  void mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& last);
+  // Lets delete_abandoned_rows() delete the rows that a cancelled command has already written.
   void abandon(const WaitingCommand& waiting);
-  void serve();  // Proposes the next chunks and pieces, as far as memory and the log allow.
+  void advance_staged_writes();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
   bool load();
-  void sweep();    // Deletes the partial results of commands that were given up, here or by an earlier leader.
-  void reclaim();  // Calls sweep(), and continues the OrphanedChunkScan.
-  Prefixes listed() const;
+  void
+  delete_abandoned_rows();  // Deletes the partial results of commands that were given up, here or by an earlier leader.
+  void reclaim_orphaned_rows();  // Calls delete_abandoned_rows(), and continues the OrphanedChunkScan.
+  Prefixes unfinished_write_prefixes() const;
   void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list again.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
@@ -51,8 +52,8 @@ class LargeWriteStager {
   WaitingCommand* front_if_runnable(LazyQueue<uint64_t>& line);
   void propose_chunks(WaitingCommand& waiting);
   void propose_piece(WaitingCommand& waiting);
-  void read_list(std::string_view row);
-  void write_list(storage::WriteBatch& batch) const;
+  void decode_unfinished_prefixes(std::string_view row);
+  void store_unfinished_prefixes(storage::WriteBatch& batch) const;
 
   ReplicaState& replica_;
   CommandRunner& runner_;
@@ -64,7 +65,7 @@ class LargeWriteStager {
   uint64_t chunks_pending_ = 0;        // The bytes of chunks that are proposed and not applied.
   std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
   Prefixes open_chunks_;  // The prefix of each long string whose first chunk is proposed, and that no row refers to.
-  Prefixes abandoned_;    // The prefixes of the rows that sweep() will delete.
+  Prefixes abandoned_;    // The prefixes of the rows that delete_abandoned_rows() will delete.
   OrphanedChunkScan scan_{replica_, runner_, life_};
   bool loading_ = false, loaded_ = false;
 };

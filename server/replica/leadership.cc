@@ -17,7 +17,7 @@ constexpr Duration kAfterTransfer = 2 * kSecond;  // Transfers are spaced out, b
 // only if the feed has written something. Otherwise the loop would spin.
 bool prepare_feed(CommandRunner& runner, bool hands_over) {
   const size_t open_bytes = runner.batches().open_bytes();
-  const bool is_prepared = runner.batches().feed().prepare(hands_over);
+  const bool is_prepared = runner.batches().feed().sync_stored_state(hands_over);
   if (runner.batches().open_bytes() != open_bytes) runner.begin_turn();
   return is_prepared;
 }
@@ -63,7 +63,7 @@ bool Leadership::prepare_feed_for_transfer() {
 void Leadership::end_turn(bool gather) {
   runner_->continue_waiting_work();
   if (!gather || gate_.rule().mode == Durability::kMemory) batches().propose_open();
-  if (gate_.has_custom_durability()) gate_.open();
+  if (gate_.has_custom_durability()) gate_.release_durable_writes();
   if (transfer_) step(*transfer_);
   batches().end_turn();
 }
@@ -116,9 +116,9 @@ void Leadership::pursue(const sharding::RangeDescriptor& row) {
   if (row.serial > shape.serial) {
     if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced ||
         row.index_version != shape.index_version || row.feed != shape.feed)
-      return close_and_propose({ShapeEntry::Step::kTakeOrder, row});
+      return drain_and_propose_descriptor({ShapeEntry::Step::kTakeOrder, row});
     closing_ = false;
-    return propose_shape({ShapeEntry::Step::kTakeOrder, row});
+    return propose_descriptor_change({ShapeEntry::Step::kTakeOrder, row});
   }
   if (shape.order.kind == OrderKind::kMove && !replica_.convergent()) advance_replica_move();
   if (shape.order.kind == OrderKind::kSplit) prepare_split();
@@ -140,29 +140,30 @@ void Leadership::prepare_split() {
   if (!closing_) {
     if (!runner_->can_store() || !applier_.shape_flushed()) return;
     if (replica_.tablet.stats().memtable_bytes > kPreparedMemtableBytes && preparations_++ < kPreparingFlushesMax)
-      return propose_shape({ShapeEntry::Step::kTakeOrder, replica_.shape});
+      return propose_descriptor_change({ShapeEntry::Step::kTakeOrder, replica_.shape});
   }
-  close_and_propose({ShapeEntry::Step::kSplit, replica_.shape});
+  drain_and_propose_descriptor({ShapeEntry::Step::kSplit, replica_.shape});
 }
 
 // Stops taking commands, and proposes a change of the descriptor once all pending writes are applied. Waiting commands
 // are rerouted, and their partial large writes are deleted.
-void Leadership::close_and_propose(const ShapeEntry& entry) {
+void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
   if (!runner_->write_stager().load()) return;
   if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
   closing_ = true;
   batches().propose_open();
   if (batches().newest() != 0 || !may_propose()) return;
-  const Prefixes unfinished = runner_->write_stager().listed();
+  const Prefixes unfinished = runner_->write_stager().unfinished_write_prefixes();
   give_up_pending();
   if (!may_propose()) return;
   runner_->begin_turn();
   runner_->write_stager().remove(unfinished);
   if (entry.step == ShapeEntry::Step::kSplit || entry.range.order.kind == OrderKind::kFreeze)
-    (void)runner_->evaluator().write([&](RowView& rows) { indexing::drop_cut_segments(rows, entry.range); });
+    (void)runner_->evaluator().write(
+        [&](RowView& rows) { indexing::drop_segments_before_split_or_merge(rows, entry.range); });
   batches().propose_open();
-  propose_shape(entry);
+  propose_descriptor_change(entry);
   closing_ = false;
   if (CAIRN_PLANTED("serve-after-split-proposed")) return;
   leads_from_ = replica_.core().last_index();
@@ -170,7 +171,7 @@ void Leadership::close_and_propose(const ShapeEntry& entry) {
   applier_.flush_for_split();
 }
 
-void Leadership::propose_shape(const ShapeEntry& entry) {
+void Leadership::propose_descriptor_change(const ShapeEntry& entry) {
   const Instant now = replica_.loop.now();
   const uint64_t time_ms = std::max(batches().turn_ms(), replica_.clock.time_ms(replica_.loop.wall_ms(), now));
   const auto index = replica_.log.propose(now, {consensus::EntryType::kShape, time_ms, SharedBytes(entry.encode())});
@@ -178,7 +179,7 @@ void Leadership::propose_shape(const ShapeEntry& entry) {
   CAIRN_ASSERT(*index > shape_proposed_);
   shape_proposed_ = *index;
   replica_.touch();
-  replica_.log.carry_out();
+  replica_.log.process_core_output();
 }
 
 }  // namespace cairn::server

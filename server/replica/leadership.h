@@ -43,8 +43,8 @@ class Leadership {
   void advance_replica_move();
   bool prepare_feed_for_transfer();  // False: the transfer has to wait.
   void prepare_split();
-  void close_and_propose(const ShapeEntry& entry);
-  void propose_shape(const ShapeEntry& entry);
+  void drain_and_propose_descriptor(const ShapeEntry& entry);
+  void propose_descriptor_change(const ShapeEntry& entry);
 
   ReplicaState& replica_;
   LogApplier& applier_;

@@ -80,7 +80,7 @@ void LogApplier::apply_some() {
   }
   if (!held) apply_later();
   replica_.touch();
-  if (replica_.log.report_applied()) replica_.log.carry_out();
+  if (replica_.log.report_applied()) replica_.log.process_core_output();
 }
 
 // Applies the next part of an entry, and subtracts its operations from `operations_left`. True: the entry is complete.
@@ -89,10 +89,10 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   if (entry.index <= position.index) return true;  // The tablet has this entry already, as in a replay after a restart.
   position.index = entry.index;
   position.term = entry.term;
-  if (entry.type == consensus::EntryType::kShape) return apply_shape(entry, position);
+  if (entry.type == consensus::EntryType::kShape) return apply_descriptor_change(entry, position);
   const auto data = entry.type == consensus::EntryType::kData ? DataEntry::decode(entry.payload.view()) : DataEntry();
   if (!data || entry.type > consensus::EntryType::kShape)
-    return skip({ErrorCode::kCorruption, "an entry is malformed"});
+    return skip_entry_and_fail_replica({ErrorCode::kCorruption, "an entry is malformed"});
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
     if (!replica_.shape.feed.empty()) [[unlikely]]
@@ -110,7 +110,7 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   const bool last = part.size() == operations.size();
   if (const auto applied = replica_.tablet.apply_part(position, part, parts_applied_, last); !applied) {
     parts_applied_ = part_place_ = 0;
-    return skip(applied.error());
+    return skip_entry_and_fail_replica(applied.error());
   }
   replica_.intents.applied(part);
   if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
@@ -125,19 +125,19 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
     replica_.metrics.entries_applied.add_owned();
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
       traced.applied(replica_.range, entry.index);
-    if (cut && cut->fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, cut->fence_index);
-    if (cut && sound()) replica_.host.marked(replica_.self, cut->cut);
+    if (cut && cut->fence_index.value != 0) replica_.host.on_fence_seen_in_log(replica_.self, cut->fence_index);
+    if (cut && sound()) replica_.host.on_marker_applied(replica_.self, cut->cut);
   }
   if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
   return last;
 }
 
 // False: the entry is not applied yet.
-bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position) {
+bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position) {
   const auto shape = ShapeEntry::decode(entry.payload.view());
   // A read triggers heartbeats, which tell the followers of the commit at once.
   if (leadership_) replica_.log.step(consensus::Read{0});
-  if (!shape) return skip({ErrorCode::kCorruption, "a shape entry is malformed"});
+  if (!shape) return skip_entry_and_fail_replica({ErrorCode::kCorruption, "a shape entry is malformed"});
   if (shape->step == ShapeEntry::Step::kSplit) {
     // A corrupt replica does not split. It waits for a snapshot that was taken after this entry.
     if (!sound() || replica_.loop.now() < reshape_at_) return false;
@@ -147,7 +147,7 @@ bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::Appli
     return false;
   }
   const auto applied = replica_.tablet.apply_state(position, std::string(entry.payload.view().substr(1)));
-  if (!applied) return skip(applied.error());
+  if (!applied) return skip_entry_and_fail_replica(applied.error());
   adopt_tablet_state();
   shape_index_ = entry.index;
   merge_flushes_ = 0;
@@ -158,7 +158,7 @@ bool LogApplier::apply_shape(const consensus::Entry& entry, const storage::Appli
 
 // Skips an entry that cannot be applied, and reports the replica as failed. Always returns true: the entry is done
 // with.
-bool LogApplier::skip(const Error& error) {
+bool LogApplier::skip_entry_and_fail_replica(const Error& error) {
   skipped_ = true;
   replica_.write_receipts.missed_up_to(replica_.core().commit_index());
   replica_.host.replica_failed(replica_.self, error);

@@ -59,8 +59,8 @@ class LogApplier {
   void apply_deferred();
   void apply_some();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
-  bool apply_shape(const consensus::Entry& entry, const storage::AppliedPosition& position);
-  bool skip(const Error& error);
+  bool apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position);
+  bool skip_entry_and_fail_replica(const Error& error);
   void adopt_tablet_state();
 
   ReplicaState& replica_;

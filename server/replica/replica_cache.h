@@ -21,17 +21,17 @@ class ReplicaCache {
   ReplicaCache(ReplicaState& replica, Leadership* leadership) : replica_(replica), leadership_(leadership) {}
 
   // Applies the eviction policy. `uses` is the node's table, which must be allocated under LRU and LFU.
-  void follow(CacheState state, KeyUseTable& uses);
+  void apply_eviction_policy(CacheState state, KeyUseTable& uses);
   void set_full(bool full);
   // While `keys` lives, it is told of every entry that the replica applies.
-  void follow_expiring(const std::shared_ptr<ExpiringKeys>& keys);
+  void attach_expiring_keys(const std::shared_ptr<ExpiringKeys>& keys);
   // These three functions require that the policy tracks uses.
   uint64_t use_hash(std::string_view key) const;
   KeyUse use_of(uint64_t use_hash) const;
   void prefetch_use(std::string_view key) const;
 
   // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.
-  bool is_free(std::string_view key) const;
+  bool is_evictable_now(std::string_view key) const;
   // Every write that has got its reply is in the tablet once this index is applied.
   LogIndex answered_index() const;
 

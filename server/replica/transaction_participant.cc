@@ -67,7 +67,7 @@ bool is_range_free(const CommandQueues& queues, const LockTable& locks, const Wa
   return first && locks.empty() && std::ranges::none_of(queues.all(), is_under_way);
 }
 
-Duration cut_time_of(const TransactionStep& step) {
+Duration snapshot_lock_duration_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
@@ -99,7 +99,7 @@ void TransactionParticipant::begin() {
       continue;
     }
     Holder& holder = locks_.add({id, {}, LockMode::kExclusive, due});
-    for (const std::string& key : record.keys) locks_.take(holder, key);
+    for (const std::string& key : record.keys) locks_.lock_key(holder, key);
     keep_intent(holder, record.others.front());
   }
 }
@@ -112,8 +112,8 @@ void TransactionParticipant::end(ReplyGate::Leftovers& left) {
 
 // ---- commands that wait for transactions ----
 
-std::optional<TransactionParticipant::Obstacle> TransactionParticipant::obstacle(const CommandCall& call,
-                                                                                 const WaitingCommand* waiting) {
+std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blocking_lock(
+    const CommandCall& call, const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
@@ -178,9 +178,9 @@ bool TransactionParticipant::has_earlier_range_lock_request(const WaitingCommand
   return whole_waiter_ != 0 && (waiting == nullptr || whole_waiter_ < waiting->id);
 }
 
-void TransactionParticipant::hold(WaitingCommand& waiting) {
+void TransactionParticipant::wait_for_lock(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
-  const Obstacle found = obstacle(waiting.command.call(argv), &waiting).value_or(Obstacle{});
+  const Obstacle found = find_blocking_lock(waiting.command.call(argv), &waiting).value_or(Obstacle{});
   if (found.since != kNever && replica_.loop.now() >= found.since + replica_.host.wait_for_leader())
     return runner_.answer(waiting, kUndecided);
   if (!std::exchange(waiting.met_lock, true)) {
@@ -200,7 +200,7 @@ void TransactionParticipant::await_release(WaitingCommand& waiting) {
 
 // Retries the commands that wait for locks, but only if one may be able to run. Each retry schedules another call, so
 // the event loop would otherwise spin.
-void TransactionParticipant::serve() {
+void TransactionParticipant::retry_lock_waiters() {
   const WaitingCommand* whole = has_earlier_range_lock_request(nullptr) ? queues_.find(whole_waiter_) : nullptr;
   const bool whole_is_free =
       whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
@@ -352,7 +352,7 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
   holder->lease_end =
       std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
-  for (const std::string_view key : step.keys) locks_.take(*holder, key);
+  for (const std::string_view key : step.keys) locks_.lock_key(*holder, key);
   if (!step.keys.empty())
     replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});
 
@@ -391,7 +391,7 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
   if (!change_waiters_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
   const auto origin = Decoder(step.id).number<NodeIdTag>();
   for (const std::string_view key : step.keys) {
-    if (!change_waiters_.redeem(key, origin)) continue;
+    if (!change_waiters_.end_reservations(key, origin)) continue;
     if (!queues_.is_in_use(key)) redeemed.emplace(key);
     released_ = true;
     replica_.touch();
@@ -426,11 +426,12 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
     return write_step_reply(reply, kLocksLost);
   // A coordinator with outdated feed settings may have left events out.
   if (const Feed& feed = runner_.batches().feed().feed();
-      feed.is_on() && step_word(step, StepWord::kFeedVersion) < feed.version)
+      feed.is_on() && numeric_step_argument(step, StepWord::kFeedVersion) < feed.version)
     return write_step_reply(reply, kLocksLost);
   // Refuse effects that were evaluated before an import began or ended. Below this level, coordinators do not send the
   // import fence, so the check would mistake an import's writes for a client's.
-  if (replica_.host.level() >= kLiveUndoLevel && !runner_.batches().admits_effects(step_word(step, StepWord::kFence)))
+  if (replica_.host.level() >= kLiveUndoLevel &&
+      !runner_.batches().is_import_fence_unchanged(numeric_step_argument(step, StepWord::kFence)))
     return write_step_reply(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
   note_script_time(step);
@@ -453,7 +454,7 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
 
 // Ensures that the next script here sees a later TIME than the transaction did. A time far in the future is ignored.
 void TransactionParticipant::note_script_time(const TransactionStep& step) {
-  const uint64_t time_us = step_word(step, StepWord::kScriptTime);
+  const uint64_t time_us = numeric_step_argument(step, StepWord::kScriptTime);
   if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
     replica_.script_us = time_us;
 }
@@ -461,7 +462,7 @@ void TransactionParticipant::note_script_time(const TransactionStep& step) {
 // Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
 bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().indexes();
-  if (!indexes || step_word(step, StepWord::kCatalogVersion) >= indexes->version) return false;
+  if (!indexes || numeric_step_argument(step, StepWord::kCatalogVersion) >= indexes->version) return false;
   if (indexes->has(search::Scope::kGlobal)) return true;
   const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
@@ -515,7 +516,7 @@ std::string_view TransactionParticipant::renew(const TransactionStep& step) {
 // ---- cuts ----
 
 std::string_view TransactionParticipant::drain_for_snapshot(const TransactionStep& step) {
-  drains_until_ = std::max(drains_until_, replica_.loop.now() + cut_time_of(step));
+  drains_until_ = std::max(drains_until_, replica_.loop.now() + snapshot_lock_duration_of(step));
   release_if([](const Holder& holder) { return !holder.of_cut; });
   return locks_.empty() ? kStepDone : kKeysTaken;
 }
@@ -527,12 +528,12 @@ std::string TransactionParticipant::write_snapshot_marker(const TransactionStep&
   // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
   // the backup taken before the restore.
   const LogIndex fence_index = fence_index_of(step);
-  if (fence_index.value != 0) replica_.host.heard_of_fence(replica_.self, fence_index);
+  if (fence_index.value != 0) replica_.host.on_fence_seen_in_log(replica_.self, fence_index);
   if (drain_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
   const std::string token = next_token();
-  const Instant lease_end = replica_.loop.now() + cut_time_of(step);
+  const Instant lease_end = replica_.loop.now() + snapshot_lock_duration_of(step);
   Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
   holder.of_cut = true;
   holder.seen_batch = runner_.evaluator().pending().batch_number();
@@ -583,7 +584,7 @@ LockTable::Holder* TransactionParticipant::holder_of(const TransactionStep& step
 void TransactionParticipant::keep_intent(Holder& holder, std::string_view anchor) {
   CAIRN_ASSERT(holder.intent_order == 0 && holder.mode != LockMode::kShared && !holder.keys.empty());
   released_ = released_ || holder.mode == LockMode::kWholeRange;
-  locks_.keep_only_keys(holder);
+  locks_.downgrade_to_key_locks(holder);
   holder.intent_order = runner_.batches().next_order();
   holder.intent_since = replica_.loop.now();
   holder.anchor = anchor;

@@ -59,7 +59,7 @@ class TransactionParticipant {
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
     const bool quiet = holds_nothing() && whole_waiter_ == 0 && drains_until_ == 0 && write_holder_ == 0 &&
                        !change_waiters_.any_reserved();
-    return (!quiet || call.spec == &kLockStep) && obstacle(call, waiting).has_value();
+    return (!quiet || call.spec == &kLockStep) && find_blocking_lock(call, waiting).has_value();
   }
   // True: a transaction has locked the key, or it is reserved for a blocked client.
   bool locks(std::string_view key) const {
@@ -77,7 +77,7 @@ class TransactionParticipant {
   void break_shared_locks(std::string_view key);  // The readers that lose their locks begin again.
   // Makes the command wait for a lock. It gets an error instead if a prepared or decided transaction has blocked it for
   // as long as the setting cluster.wait_for_leader.
-  void hold(WaitingCommand& waiting);
+  void wait_for_lock(WaitingCommand& waiting);
   void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
   // Runs one step of a transaction or of a cluster-wide snapshot.
@@ -86,8 +86,9 @@ class TransactionParticipant {
   // cluster-wide snapshot.
   void note_effects(const CommandCall& call, std::string_view operations);
 
-  void serve();  // Runs at the end of an event loop iteration, and tries the commands again whose locks may be free.
-  void tick();   // Ends the locks and waits whose time is over.
+  void retry_lock_waiters();  // Runs at the end of an event loop iteration, and tries the commands again whose locks
+                              // may be free.
+  void tick();                // Ends the locks and waits whose time is over.
   // Refuses new transactions for a while, and drops the locks of those that have not prepared their writes. True: no
   // lock or decision is left. A split, a freeze or a flush calls this again and again until it is true.
   bool drain();
@@ -117,7 +118,7 @@ class TransactionParticipant {
     std::optional<std::string> key = {};
   };
 
-  std::optional<Obstacle> obstacle(const CommandCall& call, const WaitingCommand* waiting);
+  std::optional<Obstacle> find_blocking_lock(const CommandCall& call, const WaitingCommand* waiting);
   std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
   Instant oldest_intent(uint64_t before_order);
   bool has_earlier_range_lock_request(const WaitingCommand* waiting);
@@ -168,7 +169,7 @@ class TransactionParticipant {
   // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.
   uint64_t whole_waiter_ = 0;
   bool begun_ = false;
-  bool released_ = false;     // A lock may have ended, so serve() tries the held commands again.
+  bool released_ = false;     // A lock may have ended, so retry_lock_waiters() tries the held commands again.
   Instant drains_until_ = 0;  // No new transaction gets a lock before this time.
   Duration drain_time_ = 0;   // How long the latest try of drain() refuses transactions.
 };

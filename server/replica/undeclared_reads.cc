@@ -8,7 +8,7 @@
 namespace cairn::server {
 namespace {
 // Whether the command must declare every key that it reads. Scans and most internal commands need not.
-bool promises_to_declare(const CommandSpec& spec) {
+bool must_declare_read_keys(const CommandSpec& spec) {
   if (is_internal(spec.name)) return (spec.flags & (kCarriesTransaction | kCarriesAttempt | kRunsScripts)) != 0;
   return key_positions(spec).any();
 }
@@ -16,7 +16,7 @@ bool promises_to_declare(const CommandSpec& spec) {
 
 Evaluation evaluate_checked(const ReplicaState& replica, Evaluator& evaluator, const CommandCall& call,
                             const std::function<Evaluation()>& evaluate) {
-  if (!promises_to_declare(*call.spec)) return evaluate();
+  if (!must_declare_read_keys(*call.spec)) return evaluate();
   std::vector<std::string> row_keys;
   evaluator.traced_reads().list_lookups(row_keys);
   const Evaluation result = evaluate();

@@ -39,7 +39,7 @@ void ForwardedCommandServer::connection_lost(NodeId peer, Channel channel) {
 
 // Large replies must not pile up for a peer faster than it takes them.
 bool ForwardedCommandServer::must_defer(NodeId from) const {
-  return deferred_forwards_.contains(from) || sender_.queued(relay_.hop_back(from)) > kReplyQueueMax ||
+  return deferred_forwards_.contains(from) || sender_.queued(relay_.first_hop_for_reply(from)) > kReplyQueueMax ||
          long_replies_.bytes() > kReplyBytesMax;
 }
 
@@ -115,7 +115,7 @@ void ForwardedCommandServer::handle_frame_without_texts(const PeerIdentity& from
   const auto outer = ForwardWithoutTextsFrame::decode(bytes);
   const auto frame = outer ? ForwardFrame::decode(outer->inner) : std::nullopt;
   if (!frame) return;
-  const std::shared_ptr<LongCommand> whole = texts_.fill(from.node, frame->argv, outer->gaps);
+  const std::shared_ptr<LongCommand> whole = texts_.restore_script_texts(from.node, frame->argv, outer->gaps);
   run_forward(from, *frame, &whole);
 }
 
@@ -142,12 +142,13 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
                                message_id(TracedMessage::kCommand, frame.request));
   }
   const bool leads = replica != nullptr && replica->leads();
-  if (leads && frame.terms) send_known_log(*replica, from.node, &*frame.terms);
+  if (leads && frame.terms) send_term_and_commit_index(*replica, from.node, &*frame.terms);
   if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
-    send_known_log(*replica, from.node);
+    send_term_and_commit_index(*replica, from.node);
   const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
-  range_router_.serve(frame.range, replica, call,
-                      refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
+  range_router_.run_or_refuse_forwarded(
+      frame.range, replica, call,
+      refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
 }
 
 // After this process has stalled, a WithdrawFrame for the write may still be unread in the socket. So the write is
@@ -160,7 +161,8 @@ bool ForwardedCommandServer::may_be_abandoned(const CommandCall& call) {
 
 // Sends the leader's term and commit index to a forwarding node, which has no other source if it lacks a replica. It
 // needs a recent index, because a replica whose log starts after that index cannot resolve its in-doubt writes.
-void ForwardedCommandServer::send_known_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known) {
+void ForwardedCommandServer::send_term_and_commit_index(const Replica& leader, NodeId origin,
+                                                        const ForwardFrame::Terms* known) {
   const consensus::ReplicatedLog& core = leader.core();
   const LogIndex commit = core.commit_index();
   if (known == nullptr || known->term == core.term()) {
@@ -168,14 +170,14 @@ void ForwardedCommandServer::send_known_log(const Replica& leader, NodeId origin
     if (told_.size() >= kToldMax) told_.clear();
     if (std::exchange(told_[{origin, leader.range()}], commit) == commit) return;
   }
-  send_note(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
+  send_along_reply_route(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
 }
 
 void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view reply) {
   if (target.trace != 0) [[unlikely]]
     loop_.traces().add_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
   answered_bytes_ += reply.size();
-  const bool pieces = reply.size() > LargeReplySender::kPieceBytes && relay_.takes_pieces(target.node);
+  const bool pieces = reply.size() > LargeReplySender::kPieceBytes && relay_.supports_reply_pieces(target.node);
   if (pieces && reply.size() <= kReplyBytesMax) {
     long_replies_.add(target.node, target.sequence, target.id, std::string(reply));
     node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
@@ -190,23 +192,24 @@ void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view 
 }
 
 // An empty piece of the reply gives the command more time, also on nodes of earlier versions.
-void ForwardedCommandServer::still_queued(const ReplyTarget& target) {
-  if (relay_.takes_pieces(target.node)) send_note(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
+void ForwardedCommandServer::send_queued_keepalive(const ReplyTarget& target) {
+  if (relay_.supports_reply_pieces(target.node))
+    send_along_reply_route(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
 }
 
 // Sends as many fragments of large replies as the send queues allow, and sets a timer for the rest.
 void ForwardedCommandServer::send_long_replies() {
-  long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.hop_back(to), Channel::kLarge); },
+  long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.first_hop_for_reply(to), Channel::kLarge); },
                           [this](NodeId to, std::string frame) {
-                            relay_.send({to, relay_.hop_back(to), true}, std::move(frame));
+                            relay_.send({to, relay_.first_hop_for_reply(to), true}, std::move(frame));
                           });
   node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
   long_replies_armed_ = !long_replies_.empty();
   if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_long_replies(); });
 }
 
-void ForwardedCommandServer::send_note(NodeId to, std::string frame) {
-  relay_.send({to, relay_.hop_back(to)}, std::move(frame));
+void ForwardedCommandServer::send_along_reply_route(NodeId to, std::string frame) {
+  relay_.send({to, relay_.first_hop_for_reply(to)}, std::move(frame));
 }
 
 }  // namespace cairn::server

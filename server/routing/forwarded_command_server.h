@@ -27,7 +27,7 @@ class ForwardedCommandServer : DataPlanePart {
   void tick() { (void)standstill_.look(loop_.now()); }
   void connection_lost(NodeId peer, Channel channel);
   void answer(const ReplyTarget& target, std::string_view reply);
-  void still_queued(const ReplyTarget& target);  // See ReplicaReplies::still_queued().
+  void send_queued_keepalive(const ReplyTarget& target);  // See ReplicaReplies::send_queued_keepalive().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
   // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
   void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
@@ -41,8 +41,8 @@ class ForwardedCommandServer : DataPlanePart {
   void run_forward(const PeerIdentity& from, const ForwardFrame& frame, const std::shared_ptr<LongCommand>* whole);
   void account_script_memory();
   bool may_be_abandoned(const CommandCall& call);
-  void send_known_log(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
-  void send_note(NodeId to, std::string frame);
+  void send_term_and_commit_index(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
+  void send_along_reply_route(NodeId to, std::string frame);
   void send_long_replies();
 
   RangeRouter& range_router_;
@@ -54,7 +54,7 @@ class ForwardedCommandServer : DataPlanePart {
   std::map<NodeId, std::deque<std::pair<PeerIdentity, SharedBytes>>> deferred_forwards_;
   LargeReplySender long_replies_;
   MemoryReservation long_replies_memory_;
-  // The commit index that send_known_log() has last sent to each node for each range.
+  // The commit index that send_term_and_commit_index() has last sent to each node for each range.
   std::map<std::pair<NodeId, RangeId>, LogIndex> told_;
   std::vector<std::string_view> spare_argv_;
   ReceivedScriptTexts texts_;

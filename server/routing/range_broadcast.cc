@@ -74,7 +74,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     argv.insert(argv.end(), part.arguments.begin(), part.arguments.end());
     CommandCall call{part.spec, argv, question_.call.place, question_.call.proto, question_.call.target};
     call.place.slot = part.slot;
-    call.target.reply_to(range_router_.callback(std::move(done)));
+    call.target.reply_to(range_router_.register_reply_callback(std::move(done)));
     return call;
   }
 
@@ -203,7 +203,7 @@ std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const shardin
   return {sharding::slot_bound(keyspace, span.first_slot), sharding::slot_bound(keyspace, span.last_slot + 1)};
 }
 
-void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question) {
+void broadcast_to_ranges(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question) {
   std::make_shared<Rounds>(loop, ranges, range_router, std::move(question))->begin();
 }
 

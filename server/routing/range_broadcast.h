@@ -40,6 +40,6 @@ struct RangeBroadcast {
 };
 // The row keys that bound a span: the first is included, the second is not.
 std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
-void ask_all(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question);
+void broadcast_to_ranges(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question);
 
 }  // namespace cairn::server

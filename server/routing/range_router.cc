@@ -74,7 +74,7 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
   return false;
 }
 
-std::string RangeRouter::admit_convergent(CommandCall& call) {
+std::string RangeRouter::convergent_admission_error(CommandCall& call) {
   return convergent_.admit(call, range_at(call).value_or(kAnyRange));
 }
 
@@ -100,7 +100,8 @@ void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call,
   if (route(stream, range, call, reply, deadline)) deliver(call.target, bytes);
 }
 
-void RangeRouter::serve(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal) {
+void RangeRouter::run_or_refuse_forwarded(RangeId range, Replica* replica, const CommandCall& call,
+                                          bool behind_refusal) {
   if (call.spec == nullptr || behind_refusal || !can_run_locally(replica, call))
     return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
   std::string bytes = std::move(spare_reply_);
@@ -110,11 +111,11 @@ void RangeRouter::serve(RangeId range, Replica* replica, const CommandCall& call
 }
 
 void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
-  peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.origin_after_this(range) : leader);
+  peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.alternative_coordinator(range) : leader);
 }
 
 void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline) {
-  call.target.reply_to(callback(std::move(done)));
+  call.target.reply_to(register_reply_callback(std::move(done)));
   route(stream_of(call.target), range, call, deadline);
 }
 
@@ -187,7 +188,7 @@ bool RangeRouter::counts_as_led(RangeId range) const {
 
 bool RangeRouter::leads(RangeId range) {
   Replica* replica = ranges_.find(range);
-  if (replica != nullptr && replica->convergent()) return convergent_.origin(range) == node_.identity.node;
+  if (replica != nullptr && replica->convergent()) return convergent_.coordinator_of(range) == node_.identity.node;
   return replica != nullptr && replica->leads();
 }
 
@@ -214,7 +215,7 @@ bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::stri
 NodeId RangeRouter::leader_of(RangeId range) {
   const Replica* replica = ranges_.find(range);
   if ((replica == nullptr || replica->blank() || replica->convergent()) && is_convergent(range)) {
-    const NodeId origin = convergent_.origin(range);
+    const NodeId origin = convergent_.coordinator_of(range);
     return origin == node_.identity.node ? NodeId{} : origin;
   }
   const auto takes_commands = [this](NodeId node) {
@@ -245,7 +246,7 @@ NodeId RangeRouter::leader_of(RangeId range) {
 }
 
 void RangeRouter::learn_leader(RangeId range, NodeId leader) {
-  if (is_convergent(range)) return convergent_.refused(range, leader);
+  if (is_convergent(range)) return convergent_.on_coordinator_refused(range, leader);
   if (leader.value != 0 && leader != node_.identity.node) {
     leader_hints_[range] = leader;
   } else {
@@ -293,7 +294,7 @@ Destination RangeRouter::destination(const OwnedCommand& command, RangeId range)
 
 MemoryBudget& RangeRouter::memory_budget() const { return *node_.memory; }
 
-ReplyAddress RangeRouter::callback(ReplyDone done) {
+ReplyAddress RangeRouter::register_reply_callback(ReplyDone done) {
   callbacks_.emplace(next_callback_, std::move(done));
   return {ReplyAddress::Kind::kCallback, {}, next_callback_++};
 }
@@ -308,7 +309,9 @@ void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
       if (reply.starts_with('-')) count_indeterminate(reply, counters_.indeterminate);
       leaves_slot(reply) ? hold_behind(target, {}) : forwarding_.go_on_behind(target);
       return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
-    case ReplyTarget::Kind::kPeer: hub_.peers->before_reply(target.node); return peer_commands_.answer(target, reply);
+    case ReplyTarget::Kind::kPeer:
+      hub_.peers->flush_notices_before_reply(target.node);
+      return peer_commands_.answer(target, reply);
     case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
     case ReplyTarget::Kind::kCallback:
       if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);
@@ -352,7 +355,7 @@ void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
   forwarding_.pump_later(0);
 }
 
-void RangeRouter::outdate_logs() {
+void RangeRouter::invalidate_remote_log_positions() {
   for (auto& [range, log] : known_logs_) {
     if (ranges_.find(range) == nullptr) log.term = {};
   }
@@ -375,7 +378,7 @@ void RangeRouter::peer_lost(NodeId peer) {
 void RangeRouter::tick() {
   peer_commands_.tick();
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
-  for (Replica* replica : ranges_.attended()) {
+  for (Replica* replica : ranges_.replicas_to_tick()) {
     if (!replica->stalled(limit)) continue;
     loop_.note(
         LogLevel::kWarn, replica->range(),
@@ -384,7 +387,7 @@ void RangeRouter::tick() {
     replica->give_up_pending();
     redispatch_by_ = kNever;
   }
-  for (Replica* replica : ranges_.attended()) replica->tick();
+  for (Replica* replica : ranges_.replicas_to_tick()) replica->tick();
   forwarding_.pump_all();
   follower_reads_.expire();
 }

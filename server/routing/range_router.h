@@ -29,11 +29,11 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
   // Returns why an eventually consistent keyspace refuses the command, or nothing. It may choose the consistency of the
   // call.
-  std::string admit_convergent(CommandCall& call);
+  std::string convergent_admission_error(CommandCall& call);
   // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
   void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
   // The call of a peer runs here, or is refused. `replica` is the local one of the range, or null.
-  void serve(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal);
+  void run_or_refuse_forwarded(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal);
   // Sends the call to the leader of the range. `done` gets the reply once, and inside this call only if this node
   // leads.
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
@@ -44,12 +44,12 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void redispatch(const CommandCall& call, RangeId range) override;
   void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) override;
   void hold_behind(const ReplyTarget& script, RangeId range) override;
-  void still_queued(const ReplyTarget& target) override { peer_commands_.still_queued(target); }
+  void send_queued_keepalive(const ReplyTarget& target) override { peer_commands_.send_queued_keepalive(target); }
 
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
 
-  ReplyAddress callback(ReplyDone done);
+  ReplyAddress register_reply_callback(ReplyDone done);
   bool awaited(const ReplyAddress& address) const;  // False: the address names a connection that is gone.
   void deliver(const ReplyTarget& target, std::string_view reply) override;
   // Notes that a client has closed its connection. The commands of all such clients leave the replicas together, at the
@@ -78,7 +78,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void peer_lost(NodeId peer);
   // Marks the known term and commit index as outdated for each range without a local replica, so that they are learned
   // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
-  void outdate_logs();
+  void invalidate_remote_log_positions();
   void tick();
   void fail_all();        // At shutdown, this answers the waiting commands of clients with an error.
   void fail_own_calls();  // At shutdown, this fails the calls that the node itself has made.

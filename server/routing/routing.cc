@@ -7,10 +7,10 @@
 namespace cairn::server {
 
 void Routing::liveness_changed(NodeId peer, bool met) {
-  relay_.reachable(peer, node_.peer(peer).reachable);
+  relay_.set_reachable(peer, node_.peer(peer).reachable);
   if (!met) return;
   sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
-  router_.outdate_logs();
+  router_.invalidate_remote_log_positions();
 }
 
 // Per-connection state is dropped only when the connection breaks, not when the peer merely stops answering.

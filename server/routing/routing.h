@@ -20,7 +20,7 @@ class Routing : DataPlanePart {
   void tick() { router_.tick(); }
   void stop() { router_.fail_all(); }  // Answers the commands of clients that still wait.
 
-  void directory_changed() { router_.outdate_logs(); }
+  void directory_changed() { router_.invalidate_remote_log_positions(); }
   void liveness_changed(NodeId peer, bool met);
   void peer_lost(const PeerLoss& loss);
   void replica_removed(RangeId range) { router_.replica_removed(range); }

@@ -31,7 +31,7 @@ std::mutex frozen_facts_mutex;
 std::optional<AllocatorFacts> frozen_facts;
 
 template <typename T = size_t>
-std::optional<T> figure(const std::string& name) {
+std::optional<T> read_mallctl(const std::string& name) {
   T value = 0;
   size_t size = sizeof value;
   return mallctl(name.c_str(), &value, &size, nullptr, 0) == 0 ? std::optional(value) : std::nullopt;
@@ -43,16 +43,16 @@ void refresh_allocator_stats() {
 }
 
 // jemalloc counts in pages of its own. On ARM64 they have 64 KiB, even where those of the kernel have 4 KiB.
-uint64_t allocator_page_bytes() { return figure("arenas.page").value_or(0); }
+uint64_t allocator_page_bytes() { return read_mallctl("arenas.page").value_or(0); }
 
 // 4096 stands for all arenas (MALLCTL_ARENAS_ALL).
 AllocatorFacts read_allocator_facts() {
   refresh_allocator_stats();
-  return {.allocated = figure("stats.allocated").value_or(0),
-          .active = figure("stats.active").value_or(0),
-          .resident = figure("stats.resident").value_or(0),
-          .unused = figure("stats.arenas.4096.pdirty").value_or(0) * allocator_page_bytes(),
-          .metadata = figure("stats.metadata").value_or(0)};
+  return {.allocated = read_mallctl("stats.allocated").value_or(0),
+          .active = read_mallctl("stats.active").value_or(0),
+          .resident = read_mallctl("stats.resident").value_or(0),
+          .unused = read_mallctl("stats.arenas.4096.pdirty").value_or(0) * allocator_page_bytes(),
+          .metadata = read_mallctl("stats.metadata").value_or(0)};
 }
 
 // For each purged extent of the arena, the size of an allocation that fits into it; ascending.
@@ -60,11 +60,11 @@ std::vector<size_t> sizes_within_purged_extents(unsigned arena) {
   std::vector<size_t> sizes;
   for (unsigned size_class = 0;; ++size_class) {
     const std::string prefix = fmt::format("stats.arenas.{}.extents.{}.", arena, size_class);
-    const auto count = figure(prefix + "nretained");
+    const auto count = read_mallctl(prefix + "nretained");
     if (!count) return sizes;
     if (*count == 0) continue;
     // An allocation takes a page more than its size, and is served from the next size class, a quarter larger.
-    const uint64_t mean = figure(prefix + "retained_bytes").value_or(0) / *count;
+    const uint64_t mean = read_mallctl(prefix + "retained_bytes").value_or(0) / *count;
     const uint64_t size = std::bit_floor(mean * 3 / 4);
     if (size >= kOwnExtentPagesMin * allocator_page_bytes()) sizes.insert(sizes.end(), *count, size);
   }
@@ -73,7 +73,7 @@ std::vector<size_t> sizes_within_purged_extents(unsigned arena) {
 // Allocates the purged extents without touching them. Each round takes more than a third of what is left.
 std::vector<void*> claim_purged_extents() {
   std::vector<void*> claimed;
-  const unsigned arenas = figure<unsigned>("arenas.narenas").value_or(0);
+  const unsigned arenas = read_mallctl<unsigned>("arenas.narenas").value_or(0);
   for (int round = 0; round < kClaimRounds; ++round) {
     const size_t before = claimed.size();
     refresh_allocator_stats();
@@ -104,7 +104,7 @@ void give_large_allocations_back_at_once() {
   if (mallctl == nullptr) return;
   ssize_t decay_ms = ssize_t{24} * 3600 * 1000;
   (void)mallctl("arenas.dirty_decay_ms", nullptr, nullptr, &decay_ms, sizeof decay_ms);  // This is for later arenas.
-  for (unsigned arena = figure<unsigned>("arenas.narenas").value_or(0); arena-- > 0;)
+  for (unsigned arena = read_mallctl<unsigned>("arenas.narenas").value_or(0); arena-- > 0;)
     (void)mallctl(fmt::format("arena.{}.dirty_decay_ms", arena).c_str(), nullptr, nullptr, &decay_ms, sizeof decay_ms);
 }
 

@@ -38,7 +38,7 @@ Argv with_prefix(Argv sorted, std::string_view prefix) {
 
 // Filters a broadcast invalidation down to the keys that the user may read. A change does not name its database, so a
 // key that is readable in only some databases invalidates all keys. Returns nothing if no key is readable.
-std::optional<Argv> readable(const Session& session, Argv keys, std::vector<std::string_view>& kept) {
+std::optional<Argv> filter_readable_keys(const Session& session, Argv keys, std::vector<std::string_view>& kept) {
   const Login& login = session.client().login;
   if (keys.empty() || !login.restricted) return keys.empty() ? std::nullopt : std::optional(keys);
   kept.clear();
@@ -61,7 +61,7 @@ std::string user_of(const Session* session) {
 
 size_t hash_of_key(std::string_view key) { return std::hash<std::string_view>()(key); }
 
-void note_reading(ClientTracking::Mode& mode, Session& session, uint64_t sequence, std::string_view key) {
+void record_read_in_flight(ClientTracking::Mode& mode, Session& session, uint64_t sequence, std::string_view key) {
   auto& order = mode.reading_order;
   for (; !order.empty() && !session.pushes().owes_reply(order.front().second); order.pop_front()) {
     const auto last = mode.reading.find(order.front().first);
@@ -117,7 +117,7 @@ void ClientTracking::stop(uint64_t session) {
     prefixes_[prefix].erase(session);
     if (prefixes_[prefix].empty()) prefixes_.erase(prefix);
   }
-  if (modes_.empty()) all_changed();
+  if (modes_.empty()) invalidate_all_clients();
   hub_.peers->listen(Topic::kChanges, {}, modes_.size());
 }
 
@@ -134,7 +134,7 @@ void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view 
   Mode& mode = modes_.at(session);
   mode.told_all = 0;
   if (mode.broadcast) {
-    if (Session* reader = hub_.find(session)) note_reading(mode, *reader, sequence, key);
+    if (Session* reader = hub_.find(session)) record_read_in_flight(mode, *reader, sequence, key);
     return;
   }
   const auto [entry, is_new] = readers_.try_emplace(std::string(key));
@@ -151,17 +151,18 @@ void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view 
   }
 }
 
-void ClientTracking::take(const Notice& notice) {
+void ClientTracking::handle_notice(const Notice& notice) {
   const auto answer_broken = [&] {
     if (!is_remote(notice.sender)) return redirect_broken(notice.sender, notice.number);
     hub_.peers->tell(node_of_session(notice.sender),
                      {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
   };
   switch (notice.kind) {
-    case Notice::Kind::kChanged: return tell_readers(notice.name, {});  // The key is evicted from the table.
+    case Notice::Kind::kChanged:
+      return invalidate_key_for_readers(notice.name, {});  // The key is evicted from the table.
     case Notice::Kind::kAllChanged:
-      for (const uint64_t target : targets_) redirected(target, {});
-      return all_changed();
+      for (const uint64_t target : targets_) send_to_redirect_target(target, {});
+      return invalidate_all_clients();
     case Notice::Kind::kRightsChanged:
       if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr) invalidate(*session, {}, true);
       return;
@@ -176,7 +177,7 @@ void ClientTracking::take(const Notice& notice) {
       std::vector<std::string_view> keys;
       if (notice.kind == Notice::Kind::kRedirectedKey) keys = {notice.name};
       if (notice.kind == Notice::Kind::kRedirectedKeys && !read_words(notice.data, keys)) return;
-      if (!redirected(notice.number, keys)) answer_broken();
+      if (!send_to_redirect_target(notice.number, keys)) answer_broken();
   }
 }
 
@@ -185,8 +186,8 @@ bool ClientTracking::skips_invalidation(uint64_t session, const Change& change) 
   return is_writer(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
 }
 
-void ClientTracking::changed(const Change& change) {
-  for (const std::string& key : change.keys) tell_readers(key, change);
+void ClientTracking::invalidate_changed_keys(const Change& change) {
+  for (const std::string& key : change.keys) invalidate_key_for_readers(key, change);
   if (prefixes_.empty()) return;
   const std::vector<std::string_view> all = sorted_keys(change);
   std::vector<std::string_view> kept;
@@ -196,14 +197,14 @@ void ClientTracking::changed(const Change& change) {
     for (const uint64_t id : sessions) {
       Session* session = hub_.find(id);
       if (session == nullptr || skips_invalidation(id, change)) continue;
-      if (const auto named = readable(*session, keys, kept)) invalidate(*session, *named, true);
+      if (const auto named = filter_readable_keys(*session, keys, kept)) invalidate(*session, *named, true);
     }
   }
 }
 
 // Invalidates the cache of the connection that has written. The invalidation follows the next reply, which is that of
 // the write or an earlier one. Only replies to reads of the same keys may delay it further.
-bool ClientTracking::tell_writer(const Change& change) {
+bool ClientTracking::invalidate_writer_cache(const Change& change) {
   if (change.writer == 0) return false;
   const uint64_t id = tracks(change.writer) ? change.writer : own_part_of(change.writer);
   const Mode* mode = find(id);
@@ -212,31 +213,31 @@ bool ClientTracking::tell_writer(const Change& change) {
       session->outstanding_commands() == 0)
     return false;
   if (!mode->broadcast) {
-    for (const std::string& key : change.keys) tell_reading_writer(*session, key);
+    for (const std::string& key : change.keys) invalidate_key_read_by_writer(*session, key);
     return true;
   }
   const std::vector<std::string_view> all = sorted_keys(change);
   std::vector<std::string_view> kept;
   for (const std::string& prefix : mode->prefixes) {
     const Keys keys = with_prefix(all, prefix);
-    if (const auto named = readable(*session, keys, kept))
+    if (const auto named = filter_readable_keys(*session, keys, kept))
       session->pushes().send_behind(last_read_of(*mode, keys), invalidation(3, *named));
   }
   return true;
 }
 
-void ClientTracking::tell_reading_writer(Session& session, const std::string& key) {
+void ClientTracking::invalidate_key_read_by_writer(Session& session, const std::string& key) {
   const auto entry = readers_.find(key);
   if (entry == readers_.end() || !entry->second.contains(session.id())) return;
   const uint64_t sequence = entry->second.at(session.id());
   const std::string_view keys[] = {key};
   session.pushes().send_behind(sequence, invalidation(3, keys));
-  // tell_readers() removes an empty entry.
+  // invalidate_key_for_readers() removes an empty entry.
   if (!session.pushes().owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
 }
 
 // Invalidates the caches of connections whose flush is running. A flush runs alone, so they have no read in flight.
-void ClientTracking::tell_flushers() {
+void ClientTracking::invalidate_flushing_clients() {
   for (auto& [id, mode] : modes_) {
     Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;
     if (session == nullptr || !session->pushes().owes_reply(*mode.flush)) continue;
@@ -247,7 +248,7 @@ void ClientTracking::tell_flushers() {
 
 // A read without a reply may bring the old value or the new one. So its invalidation goes behind the reply, and the key
 // stays tracked. Other invalidations pass the replies that are late.
-void ClientTracking::tell_readers(const std::string& key, const Change& change) {
+void ClientTracking::invalidate_key_for_readers(const std::string& key, const Change& change) {
   const auto entry = readers_.find(key);
   if (entry == readers_.end()) return;
   reads_ -= std::erase_if(entry->second, [&](const auto& reader) {
@@ -266,11 +267,11 @@ void ClientTracking::tell_readers(const std::string& key, const Change& change) 
   readers_.erase(entry);
 }
 
-void ClientTracking::forget_cache(const Session& session) {
+void ClientTracking::invalidate_after_acl_change(const Session& session) {
   if (tracks(session.id())) hub_.listeners.post({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
 }
 
-void ClientTracking::all_changed() {
+void ClientTracking::invalidate_all_clients() {
   bool reading = false;
   for (auto& [id, mode] : modes_) {
     Session* session = hub_.find(id);
@@ -296,20 +297,20 @@ void ClientTracking::invalidate(Session& session, Keys keys, bool behind_replies
     return;
   }
   Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
-  if (keys.empty()) return take(notice);
+  if (keys.empty()) return handle_notice(notice);
   if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kJoinedNoticesLevel)) {
     notice.kind = Notice::Kind::kRedirectedKeys;
     append_words(notice.data, keys);
-    return take(notice);
+    return handle_notice(notice);
   }
   notice.kind = Notice::Kind::kRedirectedKey;
   for (const std::string_view key : keys) {
     notice.name = key;
-    take(notice);
+    handle_notice(notice);
   }
 }
 
-bool ClientTracking::redirected(uint64_t target, Keys keys) {
+bool ClientTracking::send_to_redirect_target(uint64_t target, Keys keys) {
   Session* session = hub_.find(target);
   if (session == nullptr) return false;
   if (session->client().proto == 3 || session->client().subscribed)

@@ -71,13 +71,13 @@ class ClientTracking {
     if (Mode* mode = find(session)) mode->flush = sequence;
   }
   // Invalidates all that the connection has cached, because its user or the user's rights have changed.
-  void forget_cache(const Session& session);
-  void take(const Notice& notice);
-  void changed(const Change& change);
+  void invalidate_after_acl_change(const Session& session);
+  void handle_notice(const Notice& notice);
+  void invalidate_changed_keys(const Change& change);
   // A connection hears of its own write before its next reply, so these two are called at once, also during a command.
-  // tell_writer() returns false if it leaves the writing connection to the ordinary invalidation.
-  bool tell_writer(const Change& change);
-  void tell_flushers();
+  // invalidate_writer_cache() returns false if it leaves the writing connection to the ordinary invalidation.
+  bool invalidate_writer_cache(const Change& change);
+  void invalidate_flushing_clients();
 
   size_t connections() const { return modes_.size(); }
   size_t keys() const { return readers_.size(); }
@@ -87,12 +87,12 @@ class ClientTracking {
   using Readers = std::map<uint64_t, uint64_t>;    // Maps a connection to the sequence of its last read of a key.
 
   bool skips_invalidation(uint64_t session, const Change& change) const;
-  void tell_readers(const std::string& key, const Change& change);
-  void tell_reading_writer(Session& session, const std::string& key);
-  void all_changed();
+  void invalidate_key_for_readers(const std::string& key, const Change& change);
+  void invalidate_key_read_by_writer(Session& session, const std::string& key);
+  void invalidate_all_clients();
   void invalidate(Session& session, Keys keys, bool behind_replies);
   // Sends an invalidation to the target of a redirect. Returns false if there is no such connection.
-  bool redirected(uint64_t target, Keys keys);
+  bool send_to_redirect_target(uint64_t target, Keys keys);
   void redirect_broken(uint64_t session, uint64_t target);
 
   SessionHub& hub_;

@@ -40,12 +40,13 @@ const ClusterClientDetector::Client* ClusterClientDetector::find(std::string_vie
   return found == clients_.end() ? nullptr : &found->second;
 }
 
-bool ClusterClientDetector::knows(std::string_view host, std::string_view library, Instant now) const {
+bool ClusterClientDetector::recently_requested_slot_map(std::string_view host, std::string_view library,
+                                                        Instant now) const {
   const Client* client = find(host, library);
   return client != nullptr && now < client->asked + kRemembered;
 }
 
-uint64_t ClusterClientDetector::map_of(std::string_view host, std::string_view library) const {
+uint64_t ClusterClientDetector::slot_map_version_of(std::string_view host, std::string_view library) const {
   const Client* client = find(host, library);
   return client != nullptr ? client->map : map_;
 }
@@ -90,16 +91,17 @@ void note_map_asked(ClientState& client, CommandSink& sink) {
 bool is_cluster_client(const ClientState& client, CommandSink& sink) {
   if (client.of_node || sees_standalone(client, sink)) return false;
   if (client.cluster_port || client.asked_for_map || sink.redirect_mode() == RedirectMode::kAlways) return true;
-  return !client.plain_client && sink.hub().cluster_clients.knows(client.host(), client.library_name, sink.now());
+  return !client.plain_client &&
+         sink.hub().cluster_clients.recently_requested_slot_map(client.host(), client.library_name, sink.now());
 }
 
-bool takes_moved(ClientState& client, CommandSink& sink) {
+bool should_redirect_with_moved(ClientState& client, CommandSink& sink) {
   if (client.of_node || sees_standalone(client, sink)) return false;
   if (client.cluster_port || client.cluster_client || sink.redirect_mode() == RedirectMode::kAlways) return true;
   if (!is_cluster_client(client, sink)) return false;
   // A client with this node's current slot map would not pick the wrong node, so this connection does not use the map.
   const ClusterClientDetector& guess = sink.hub().cluster_clients;
-  const uint64_t map = guess.map_of(client.host(), client.library_name);
+  const uint64_t map = guess.slot_map_version_of(client.host(), client.library_name);
   client.plain_client = map == guess.map();
   return map < guess.map();
 }

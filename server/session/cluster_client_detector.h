@@ -30,7 +30,7 @@ void note_map_asked(ClientState& client, CommandSink& sink);
 // Whether the connection is to see only this node's share of keys, events and counts.
 bool is_cluster_client(const ClientState& client, CommandSink& sink);
 // Whether a connection that has sent a key of another node is told MOVED. Otherwise this node forwards the command.
-bool takes_moved(ClientState& client, CommandSink& sink);
+bool should_redirect_with_moved(ClientState& client, CommandSink& sink);
 
 // Remembers which client libraries on which hosts have asked for the slot map. A library asks on one connection and
 // sends its commands on others, so an equal host and library name (CLIENT SETINFO) suggest a cluster client. Only a
@@ -51,9 +51,9 @@ class ClusterClientDetector {
   uint64_t map() const { return map_; }
   void set_guessing(bool guessing) { guessing_ = guessing; }
   bool empty() const { return !guessing_ || clients_.empty(); }
-  bool knows(std::string_view host, std::string_view library, Instant now) const;
+  bool recently_requested_slot_map(std::string_view host, std::string_view library, Instant now) const;
   // Returns the version of the map that the client got last, or map() if the client is unknown.
-  uint64_t map_of(std::string_view host, std::string_view library) const;
+  uint64_t slot_map_version_of(std::string_view host, std::string_view library) const;
 
   std::function<void(std::string_view library)> log_hint;  // suggest_standalone_mode() calls it at most once.
 

@@ -41,7 +41,7 @@ std::optional<Consistency> prefixed_consistency(const ClientState& client, const
   return prefixes;
 }
 
-bool pause_holds(SessionHub& hub, const CommandSpec& spec, Argv argv) {
+bool client_pause_applies_to(SessionHub& hub, const CommandSpec& spec, Argv argv) {
   return hub.pauses(spec) &&
          (hub.pauses_all() || spec.place != CommandPlace::kScript || !declares_no_writes(hub, spec, argv[1]));
 }
@@ -50,9 +50,10 @@ bool pause_holds(SessionHub& hub, const CommandSpec& spec, Argv argv) {
 bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& command) {
   const auto holds = [&](const QueuedCommand& queued) {
     std::vector<std::string_view> words;
-    return hub.pauses(*queued.spec) && read_words(queued.words, words) && pause_holds(hub, *queued.spec, words);
+    return hub.pauses(*queued.spec) && read_words(queued.words, words) &&
+           client_pause_applies_to(hub, *queued.spec, words);
   };
-  return pause_holds(hub, *command.spec, command.argv) ||
+  return client_pause_applies_to(hub, *command.spec, command.argv) ||
          (command.spec->session == SessionCommand::kExec && std::ranges::any_of(client.transaction.commands(), holds));
 }
 
@@ -98,7 +99,7 @@ bool needs_metadata(const ClientState& client, CommandSink& sink, const SessionH
          client.transaction.open() || prefixes.with.has_value();
 }
 
-void take_off_token(IncomingCommand& incoming) {
+void strip_idempotency_token(IncomingCommand& incoming) {
   if (const std::optional<Invocation> inner = behind_token(incoming.command)) {
     incoming.command = *inner;
     incoming.has_token = true;
@@ -133,11 +134,11 @@ auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
 }
 
 [[gnu::cold]] auto CommandAdmission::check_queued(IncomingCommand& incoming) -> Verdict {
-  take_off_token(incoming);
+  strip_idempotency_token(incoming);
   return check_command_exists(incoming) == kRun ? check_allowed(incoming) : kRefuse;
 }
 
-auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
+auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   const Verdict users = hub_.users.in_doubt() ? check_users_are_current({held.spec, nullptr, {}}) : kRun;
   if (users == kWait) return kWait;
   if (check_client_still_waits() == kRefuse || users == kRefuse) return kRefuse;
@@ -155,7 +156,7 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
     if (!is_scan || replies_.size() >= kScansAtOnce) return kWait;
   }
   sender_.set_prefixes({});  // Those of the previous command must not influence where this one would run.
-  return sender_.barrier() != Barrier::Kind::kAcross || sender_.may_follow_across(command) ? kRun : kWait;
+  return sender_.barrier() != Barrier::Kind::kAcross || sender_.may_pipeline_behind_cross_range(command) ? kRun : kWait;
 }
 
 // Takes the prefixes off the command. A trace captures the connection's output, so it waits for all earlier replies.
@@ -168,7 +169,7 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
     return kWait;
   }
   incoming.command = look_up(incoming.received.argv.subspan(sender_.prefixes().words));
-  take_off_token(incoming);
+  strip_idempotency_token(incoming);
   return kRun;
 }
 
@@ -193,7 +194,7 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
 
 // A token is stored even if its command only reads, so such a command is paused like an EXEC.
 [[gnu::always_inline]] inline auto CommandAdmission::check_client_pause(const IncomingCommand& incoming) -> Verdict {
-  if (!hub_.paused() || !is_worth_waiting_for(incoming.command)) return kRun;
+  if (!hub_.paused() || !passes_local_checks(incoming.command)) return kRun;
   const bool token_is_paused = incoming.has_token && hub_.pauses(kExecCommand);
   if (!token_is_paused && !is_paused(hub_, client_, incoming.command)) return kRun;
   return client_ended_ ? refuse(kUnavailable, kClientClosed) : postpone();
@@ -206,7 +207,7 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
   const Invocation& command = incoming.command;
   const bool needed = needs_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
                       (incoming.has_token && !hub_.keyspaces.known);
-  if (!needed || command.spec->level > sink_.level() || !is_worth_waiting_for(command) || hub_.shared == nullptr)
+  if (!needed || command.spec->level > sink_.level() || !passes_local_checks(command) || hub_.shared == nullptr)
     return kRun;
   const ClusterWideValues::Currency currency = hub_.shared->currency();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
@@ -279,7 +280,7 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
     -> Verdict {
   const Invocation& command = incoming.command;
   if (incoming.has_token) {
-    const std::string error = token_objection(incoming.with_token().argv[1], command, client_.transaction.open());
+    const std::string error = token_usage_error(incoming.with_token().argv[1], command, client_.transaction.open());
     if (!error.empty()) return refuse(kNotAllowed, error);
   }
   if (client_.transaction.open() && is_trace(*command.spec))
@@ -290,8 +291,8 @@ auto CommandAdmission::check_held(const Barrier& held) -> Verdict {
 // Postpones the command while the system range creates or looks up the keyspace of its database. A command that the
 // ACL denies must not create one, so it goes on to its refusal.
 auto CommandAdmission::await_keyspace(const IncomingCommand& incoming) -> Verdict {
-  if (!is_worth_waiting_for(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return kRun;
-  if (client_.login.restricted && guard_of(client_, sink_).authorize(incoming.received)) return kRun;
+  if (!passes_local_checks(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return kRun;
+  if (client_.login.restricted && guard_of(client_, sink_).find_denial(incoming.received)) return kRun;
   lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // The client has received QUEUED for it already.
     transactions_.queue(queued);
@@ -299,14 +300,14 @@ auto CommandAdmission::await_keyspace(const IncomingCommand& incoming) -> Verdic
   });
   const LazyKeyspaces::Input input{input_.consumed() + incoming.input_bytes, input_.consumed() + input_.size(),
                                    client_ended_, incoming.has_token};
-  const std::optional<std::string_view> error =
-      lazy_keyspaces_.admit(incoming.command, input, *hub_.shared, [&hub = hub_, id = client_.id] { hub.resume(id); });
+  const std::optional<std::string_view> error = lazy_keyspaces_.ensure_keyspace_for(
+      incoming.command, input, *hub_.shared, [&hub = hub_, id = client_.id] { hub.resume(id); });
   if (!error) return postpone();
   return error->empty() ? kRun : refuse(kUnavailable, *error);
 }
 
 // A command that will be refused whatever the state of the cluster is gets its error at once.
-bool CommandAdmission::is_worth_waiting_for(const Invocation& command) {
+bool CommandAdmission::passes_local_checks(const Invocation& command) {
   return check_subcommand_and_arity(command) == kRun && check_authenticated(command) == kRun &&
          check_sentinel_port(command) == kRun;
 }

@@ -61,7 +61,7 @@ class CommandAdmission {
   Verdict check_queued(IncomingCommand& incoming);
   // Checks a command again that was admitted and then held behind earlier replies. Meanwhile its user may have lost a
   // permission, or its client may have given up.
-  Verdict check_held(const Barrier& held);
+  Verdict recheck_held_command(const Barrier& held);
   // Requires: the last verdict was kRefuse.
   Refusal take_refusal() { return std::move(refusal_); }
 
@@ -99,7 +99,7 @@ class CommandAdmission {
   Verdict check_prefix_fits_command(const IncomingCommand& incoming);
 
   Verdict await_keyspace(const IncomingCommand& incoming);
-  bool is_worth_waiting_for(const Invocation& command);
+  bool passes_local_checks(const Invocation& command);
   Verdict postpone();
   Verdict refuse(Refusal::Cause cause, std::string_view error);
 

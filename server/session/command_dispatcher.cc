@@ -11,7 +11,7 @@ namespace {
 constexpr std::string_view kExecDiscarded = "EXECABORT Transaction discarded because of: ";
 
 // Whether a command such as FLUSHDB would write to a keyspace that an import is filling.
-bool disturbs_import(const CommandSpec& spec, const Selection& selected, const KeyspaceChoices& choices) {
+bool writes_to_importing_keyspace(const CommandSpec& spec, const Selection& selected, const KeyspaceChoices& choices) {
   return (spec.flags & kWrite) != 0 && !choices.imports.empty() &&
          (spec.form == CommandForm::kAllKeyspaces || choices.imports.contains(selected.keyspace));
 }
@@ -31,14 +31,14 @@ void show_to_monitors(Listeners& listeners, uint64_t wall_us, const ClientState&
 }
 
 // CLIENT CACHING holds for the next command, or for the next transaction.
-void begin_tracked(ClientTracking::Mode* mode, const CommandSpec& spec) {
+void apply_client_caching_flag(ClientTracking::Mode* mode, const CommandSpec& spec) {
   if (mode == nullptr) return;
   mode->reads = !mode->broadcast && (mode->opt_in ? mode->caching : !(mode->opt_out && mode->caching));
   if (spec.session != SessionCommand::kMulti && spec.session != SessionCommand::kClient) mode->caching = false;
 }
 
 // CLIENT REPLY says whether its own answer is sent, too.
-void switch_replies(ClientState& client, ReplyQueue& replies, std::string_view mode) {
+void apply_client_reply_mode(ClientState& client, ReplyQueue& replies, std::string_view mode) {
   if (equals_ignoring_case(mode, "ON")) {
     client.replies_off = false;
     replies.set_muted(false);
@@ -70,7 +70,7 @@ bool CommandDispatcher::handle(const Invocation& parsed, size_t input_bytes) {
 }
 
 bool CommandDispatcher::handle_held() {
-  const Verdict verdict = admission_.check_held(sender_.waiting());
+  const Verdict verdict = admission_.recheck_held_command(sender_.waiting());
   if (verdict == Verdict::kWait) return false;
   const Barrier held = sender_.lift_barrier();
   if (verdict == Verdict::kRun) {
@@ -143,9 +143,9 @@ std::string CommandDispatcher::last_command_name() const {
   if (stats_ != nullptr) stats_->of(spec, command.subcommand).calls.add_owned();
   Listeners& listeners = hub_.listeners;
   if (listeners.monitored()) show_to_monitors(listeners, sink_.wall_us(), client_, command);
-  if (listeners.tracking.connections() != 0) begin_tracked(listeners.tracking.find(client_.id), spec);
+  if (listeners.tracking.connections() != 0) apply_client_caching_flag(listeners.tracking.find(client_.id), spec);
   if (own == SessionCommand::kClient && command.subcommand->name == "REPLY")
-    switch_replies(client_, replies_, command.argv[2]);
+    apply_client_reply_mode(client_, replies_, command.argv[2]);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
   if (own == SessionCommand::kSubscription) replies_.set_muted(false);  // Its confirmations are pushes.
   incoming.has_token ? dispatch(incoming.with_token()) : dispatch(command);
@@ -176,7 +176,8 @@ void CommandDispatcher::dispatch(const Invocation& command) {
     case CommandPlace::kRange: return sender_.send_to_range(command);
     case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
     case CommandPlace::kEverywhere:
-      if (disturbs_import(spec, client_.selected, hub_.keyspaces)) return sender_.answer_error(kFollowsImport);
+      if (writes_to_importing_keyspace(spec, client_.selected, hub_.keyspaces))
+        return sender_.answer_error(kFollowsImport);
       [[fallthrough]];
     case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
     case CommandPlace::kScript: return sender_.send_script(spec, argv);

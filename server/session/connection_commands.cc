@@ -46,11 +46,11 @@ void ConnectionCall::answer_later(std::function<void(ReplyDone)> start) const {
   }
 }
 
-void ConnectionCall::answer_when_heard(std::string text, bool alone) const {
+void ConnectionCall::answer_after_peers_acknowledge(std::string text, bool alone) const {
   if (late == nullptr) return reply.raw(text);
   late->alone = alone;
   late->start = [&peers = *hub.peers, text = std::move(text)](ReplyDone done) mutable {
-    peers.when_heard([text = std::move(text), done = std::move(done)] { done(text); });
+    peers.await_peer_acks([text = std::move(text), done = std::move(done)] { done(text); });
   };
 }
 

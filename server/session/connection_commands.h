@@ -34,10 +34,11 @@ struct ConnectionCall {
   RespWriter& reply;
   LateAnswer* late;  // Null inside a transaction.
 
-  // A transaction cannot wait. Inside one, answer_later() refuses the command, and answer_when_heard() answers at once.
+  // A transaction cannot wait. Inside one, answer_later() refuses the command, and answer_after_peers_acknowledge()
+  // answers at once.
   void answer_later(std::function<void(ReplyDone)> start) const;
-  // Answers with `text` once the reachable nodes have received what this node has sent them (Peers::when_heard()).
-  void answer_when_heard(std::string text, bool alone) const;
+  // Answers with `text` once the reachable nodes have received what this node has sent them (Peers::await_peer_acks()).
+  void answer_after_peers_acknowledge(std::string text, bool alone) const;
 
   // Whether the reply is to cover the whole cluster. A plain client sees the cluster as one server. A cluster client
   // adds up what the nodes say, so each node tells only its share.

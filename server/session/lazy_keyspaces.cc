@@ -26,7 +26,7 @@ DatabaseSet numbers_with_keyspace(const KeyspaceChoices& choices) {
 }
 }  // namespace
 
-void LazyKeyspaces::note_selection() {
+void LazyKeyspaces::track_vacant_database_in_multi() {
   if (!client_.transaction.open()) {
     in_transaction_ = 0;
   } else if (is_vacant(selection().keyspace)) {
@@ -35,7 +35,7 @@ void LazyKeyspaces::note_selection() {
 }
 
 void LazyKeyspaces::follow_keyspaces(const std::function<void(const Invocation&)>& queue) {
-  note_selection();
+  track_vacant_database_in_multi();
   const auto found = choices_.by_number.find(client_.selected.number);
   if (is_vacant(client_.selected.keyspace) && found != choices_.by_number.end())
     client_.selected.keyspace = found->second;
@@ -47,18 +47,19 @@ void LazyKeyspaces::follow_keyspaces(const std::function<void(const Invocation&)
   const Transaction before = std::exchange(transaction, {});
   transaction.begin();
   in_transaction_ = 0;
-  note_selection();
+  track_vacant_database_in_multi();
   std::vector<std::string_view> words;
   for (const QueuedCommand& command : before.commands()) {
     if (read_words(command.words, words)) queue({command.spec, command.subcommand, words});
-    note_selection();
+    track_vacant_database_in_multi();
   }
 }
 
 // Only a leader can keep a WATCH or a waiting client, or run a script for as long as it takes.
-std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of(const Invocation& command) const {
+std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by(const Invocation& command) const {
   const CommandSpec& spec = *command.spec;
-  if (client_.transaction.open()) return spec.session == SessionCommand::kExec ? need_of_exec() : std::nullopt;
+  if (client_.transaction.open())
+    return spec.session == SessionCommand::kExec ? keyspace_needed_by_exec() : std::nullopt;
   // FLUSHALL must not miss a keyspace that another node has just written to.
   if (spec.form == CommandForm::kAllKeyspaces)
     return std::popcount(numbers_with_keyspace(choices_)) == kDatabases ? std::nullopt : std::optional(0U);
@@ -70,7 +71,7 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of(const Invocation& comm
   return waits || writes_or_scripts(spec, command.subcommand) ? client_.selected.number : 0;
 }
 
-std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of_exec() const {
+std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by_exec() const {
   const Transaction& transaction = client_.transaction;
   if (transaction.failed() || !transaction.watched().empty()) return std::nullopt;
   uint32_t number = 0;
@@ -90,16 +91,17 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::need_of_exec() const {
 }
 
 // The system range's answer covers all commands that arrived before it was asked, so a pipeline waits only once.
-bool LazyKeyspaces::has_asked(Need need, Input input) const {
+bool LazyKeyspaces::is_covered_by_last_request(Need need, Input input) const {
   if (question_ == nullptr || input.command_end > question_->received) return false;
   if (!question_->error) return true;
   if (question_->error->empty()) return need == 0 && question_->need == 0;
   return need == question_->need || question_->error->starts_with("CLUSTERDOWN");
 }
 
-std::optional<std::string_view> LazyKeyspaces::admit(const Invocation& command, Input input, ClusterWideValues& shared,
-                                                     const std::function<void()>& resume) {
-  std::optional<Need> need = need_of(command);
+std::optional<std::string_view> LazyKeyspaces::ensure_keyspace_for(const Invocation& command, Input input,
+                                                                   ClusterWideValues& shared,
+                                                                   const std::function<void()>& resume) {
+  std::optional<Need> need = keyspace_needed_by(command);
   if (need == 0U && input.has_token && command.spec->place != CommandPlace::kEverywhere)
     need = is_vacant(selection().keyspace) ? selection().number : client_.selected.number;
   if (!need) {
@@ -108,13 +110,13 @@ std::optional<std::string_view> LazyKeyspaces::admit(const Invocation& command, 
     return "";
   }
   if (*need != 0 && input.ended) return kClientClosed;
-  if (!has_asked(*need, input)) {
+  if (!is_covered_by_last_request(*need, input)) {
     question_ = std::make_shared<Question>(*need, input.received);
     const auto answered = [question = question_, resume](std::string_view reply) {
       question->error = reply.starts_with('-') ? first_line_of(reply) : "";
       resume();
     };
-    *need != 0 ? shared.fill_vacancy(*need, answered) : shared.learn_keyspaces(answered);
+    *need != 0 ? shared.fill_vacancy(*need, answered) : shared.refresh_keyspaces(answered);
   }
   return question_->error;
 }

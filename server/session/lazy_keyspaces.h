@@ -30,7 +30,7 @@ class LazyKeyspaces {
 
   LazyKeyspaces(ClientState& client, const KeyspaceChoices& choices) : client_(client), choices_(choices) {}
 
-  // Returns false if the command needs neither follow_keyspaces() nor admit().
+  // Returns false if the command needs neither follow_keyspaces() nor ensure_keyspace_for().
   bool concern(const CommandSpec& spec) const {
     return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
            question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
@@ -40,8 +40,8 @@ class LazyKeyspaces {
   void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
   // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
   // Returns nothing if the command must wait until `resume` is called.
-  std::optional<std::string_view> admit(const Invocation& command, Input input, ClusterWideValues& shared,
-                                        const std::function<void()>& resume);
+  std::optional<std::string_view> ensure_keyspace_for(const Invocation& command, Input input, ClusterWideValues& shared,
+                                                      const std::function<void()>& resume);
 
  private:
   // A request to the system range: the database number that is to get a keyspace, or 0 to learn only which keyspaces
@@ -56,10 +56,10 @@ class LazyKeyspaces {
   const Selection& selection() const {
     return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
   }
-  void note_selection();
-  std::optional<Need> need_of(const Invocation& command) const;
-  std::optional<Need> need_of_exec() const;
-  bool has_asked(Need need, Input input) const;
+  void track_vacant_database_in_multi();
+  std::optional<Need> keyspace_needed_by(const Invocation& command) const;
+  std::optional<Need> keyspace_needed_by_exec() const;
+  bool is_covered_by_last_request(Need need, Input input) const;
 
   ClientState& client_;
   const KeyspaceChoices& choices_;

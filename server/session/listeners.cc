@@ -60,10 +60,12 @@ void Listeners::forget(uint64_t session) {
 
 bool Listeners::allows(const ClientState& client, const acl::User& user) const {
   const std::string_view monitor = "MONITOR";
-  if (client.monitor && acl::authorize(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0))) return false;
+  if (client.monitor && acl::find_denial(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0)))
+    return false;
   return std::ranges::all_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel}, [&](Topic topic) {
-    return std::ranges::all_of(subscriptions_.of(client.id, topic),
-                               [&](std::string_view name) { return user.may_hear(name, topic == Topic::kPattern); });
+    return std::ranges::all_of(subscriptions_.of(client.id, topic), [&](std::string_view name) {
+      return user.may_subscribe_to(name, topic == Topic::kPattern);
+    });
   });
 }
 
@@ -80,12 +82,12 @@ void Listeners::show(uint64_t wall_us, uint32_t database, std::string_view clien
 }
 
 void Listeners::post(Notice notice, bool foreign) {
-  if (notice.kind == Notice::Kind::kAllChanged) tracking.tell_flushers();
+  if (notice.kind == Notice::Kind::kAllChanged) tracking.invalidate_flushing_clients();
   inbox_.emplace_back(Posted{std::move(notice), foreign});
 }
 
 void Listeners::post(ClientTracking::Change change) {
-  change.writer_told = tracking.tell_writer(change);
+  change.writer_told = tracking.invalidate_writer_cache(change);
   inbox_.emplace_back(std::move(change));
 }
 
@@ -127,7 +129,7 @@ void Listeners::end_moved_channels() {
 void Listeners::deliver() {
   for (; !inbox_.empty(); inbox_.pop_front()) {
     if (const auto* change = std::get_if<ClientTracking::Change>(&inbox_.front())) {
-      tracking.changed(*change);
+      tracking.invalidate_changed_keys(*change);
       continue;
     }
     const Posted& posted = std::get<Posted>(inbox_.front());
@@ -135,7 +137,7 @@ void Listeners::deliver() {
     if (notice.kind == Notice::Kind::kMessage || notice.kind == Notice::Kind::kShardMessage) {
       publish(posted);
     } else if (notice.kind != Notice::Kind::kCommand) {
-      tracking.take(notice);
+      tracking.handle_notice(notice);
     } else {
       for (const uint64_t id : monitors_) {
         if (Session* session = hub_.find(id)) session->pushes().send(notice.data, true);

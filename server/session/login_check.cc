@@ -48,7 +48,8 @@ bool LoginCheck::follow_table() {
     client_.closing = true;
     return false;
   }
-  if (client_.login.user->encoded_selectors != before->encoded_selectors) hub.listeners.tracking.forget_cache(session_);
+  if (client_.login.user->encoded_selectors != before->encoded_selectors)
+    hub.listeners.tracking.invalidate_after_acl_change(session_);
   return true;
 }
 
@@ -96,12 +97,12 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
     checked_ = true;
   }
   if (!follow_table()) return "NOAUTH the user of this connection was deleted";
-  if (client_.login.provisional) guard_of(client_, sink_).confirm();
+  if (client_.login.provisional) guard_of(client_, sink_).recheck_provisional_login();
   return {};
 }
 
 std::string LoginCheck::denial_of(const Invocation& sent) {
-  const std::optional<acl::Denial> denial = guard_of(client_, sink_).authorize(sent);
+  const std::optional<acl::Denial> denial = guard_of(client_, sink_).find_denial(sent);
   if (!denial) return {};
   if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->reply();
   sink_.hub().note_denial({std::string(denial->reason_name()),

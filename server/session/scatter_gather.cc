@@ -67,7 +67,7 @@ Argv ScatterGather::keys_of(const CommandSpec& spec, Argv argv) {
 }
 
 void ScatterGather::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
-  if (auto place = held_ ? std::exchange(held_, {}) : sender_.atomic_place(spec, argv)) {
+  if (auto place = held_ ? std::exchange(held_, {}) : sender_.place_for_atomic_multi_key(spec, argv)) {
     const bool runs = sender_.choose_sole_range(*place, argv[1]) || sender_.run_across(spec, argv);
     runs ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;

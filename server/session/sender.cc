@@ -15,9 +15,9 @@ namespace cairn::server {
 
 bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   const bool leaves = leaves_slot(bytes);
-  if (leaves) take_back_script(sequence, bytes);
+  if (leaves) queue_script_for_cross_range_retry(sequence, bytes);
   const bool complete = leaves || deliver_in_place(sequence, bytes, at);
-  if (!leaving_.empty()) send_scripts_across();
+  if (!leaving_.empty()) retry_script_across_ranges();
   if (traced_.id() != 0) [[unlikely]]
     traced_.end_if_answered();
   return complete;
@@ -93,7 +93,8 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
   const bool plain =
       mode == RedirectMode::kAuto && !client_.cluster_port && !client_.cluster_client && hub_.cluster_clients.empty();
   if (mode == RedirectMode::kNever || plain || sink_.whole() || !is_default(place.keyspace)) return false;
-  if (sink_.advertised_here(place, client_.listener_kind(), &moved_to_) || !takes_moved(client_, sink_)) return false;
+  if (sink_.advertised_here(place, client_.listener_kind(), &moved_to_) || !should_redirect_with_moved(client_, sink_))
+    return false;
   const bool reads = (spec.flags & kReadOnly) != 0 && &spec != &kWatchCommand;
   if (client_.read_only && reads && sink_.has_replica(place)) return false;
   answer_error("MOVED " + std::to_string(place.slot) + " " + moved_to_);
@@ -141,7 +142,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply);
   const bool leaves = replied && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
-    if (leaves) take_back_script(sequence, std::string_view(target).substr(start));
+    if (leaves) queue_script_for_cross_range_retry(sequence, std::string_view(target).substr(start));
     // Nothing half-written may stay. (If the reply was delivered inside the call the slot is gone, and
     // `target` too.)
     if (replies_.is_open(sequence)) {
@@ -152,7 +153,7 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
             (spec.flags & kWrite) != 0 && !leaves && place.slot != kAcrossRanges && sink_.leads_here(place), served_at);
       }
     }
-    if (leaves) send_scripts_across();
+    if (leaves) retry_script_across_ranges();
     return;
   }
   if (account.spec != nullptr) accounts_.answered(account, std::string_view(target).substr(start), served_at);
@@ -160,19 +161,19 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   replies_.finish(sequence);
 }
 
-uint64_t CommandSender::open(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) {
+uint64_t CommandSender::open_reply_slot(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) {
   const uint64_t sequence = replies_.open(bytes_of(argv));
   accounts_.time_reply(spec, keyspace, sequence);
   return sequence;
 }
 
 void CommandSender::send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account) {
-  hand_over(spec, argv, place, open(*account.spec, argv, place.keyspace), account);
+  hand_over(spec, argv, place, open_reply_slot(*account.spec, argv, place.keyspace), account);
 }
 
 void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
                                    Barrier::Rewrite rewrite) {
-  const uint64_t sequence = open(*account.spec, argv, place.keyspace);
+  const uint64_t sequence = open_reply_slot(*account.spec, argv, place.keyspace);
   barrier_ = {.kind = Barrier::Kind::kRewritten, .sequence = sequence, .rewrite = std::move(rewrite)};
   note_written(place);
   track_reads(spec, argv, sequence);

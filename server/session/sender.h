@@ -105,10 +105,10 @@ class CommandSender {
   // in order by itself, this points `place` at that range and returns true.
   bool choose_sole_range(KeyPlace& place, std::string_view key) const;
   // Whether the command may begin while transactions across ranges are under way.
-  bool may_follow_across(const Invocation& command) const;
+  bool may_pipeline_behind_cross_range(const Invocation& command) const;
   // Returns the KeyPlace with which a command like MGET runs as one transaction across ranges. Returns nothing if one
   // range has all its keys, or if it must go in parts.
-  std::optional<KeyPlace> atomic_place(const CommandSpec& spec, Argv argv) const;
+  std::optional<KeyPlace> place_for_atomic_multi_key(const CommandSpec& spec, Argv argv) const;
   void send(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account);
   void send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace place, const Account& account,
                       Barrier::Rewrite rewrite);
@@ -120,17 +120,17 @@ class CommandSender {
   bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
 
  private:
-  uint64_t open(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);
+  uint64_t open_reply_slot(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);
   ReplySlot slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
   void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
-  std::optional<std::string> send_script_on(std::vector<std::string>& script, KeyPlace place, uint64_t sequence,
-                                            std::string_view reply);
+  std::optional<std::string> resend_script_to_named_slot(std::vector<std::string>& script, KeyPlace place,
+                                                         uint64_t sequence, std::string_view reply);
   bool deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at);
   void note_written(KeyPlace place) {
     place.slot == kAcrossRanges || place.needs_all_keys ? written_.add_all(place.keyspace) : written_.add(place);
   }
-  void take_back_script(uint64_t sequence, std::string_view reply);
-  void send_scripts_across();
+  void queue_script_for_cross_range_retry(uint64_t sequence, std::string_view reply);
+  void retry_script_across_ranges();
 
   const Session& session_;
   ClientState& client_;

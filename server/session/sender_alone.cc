@@ -88,7 +88,7 @@ bool CommandSender::choose_sole_range(KeyPlace& place, std::string_view key) con
   return place.needs_all_keys = true;
 }
 
-bool CommandSender::may_follow_across(const Invocation& command) const {
+bool CommandSender::may_pipeline_behind_cross_range(const Invocation& command) const {
   if (!command.known() || !command.has_arity()) return false;
   const CommandSpec& spec = *command.spec;
   const auto is_across = [this](std::optional<KeyPlace> place) {
@@ -98,13 +98,13 @@ bool CommandSender::may_follow_across(const Invocation& command) const {
   if (spec.session == SessionCommand::kMulti) return true;
   if (spec.place == CommandPlace::kConnection) return false;
   if (client_.transaction.open()) return true;
-  if (spec.place == CommandPlace::kScatter) return is_across(atomic_place(spec, command.argv));
+  if (spec.place == CommandPlace::kScatter) return is_across(place_for_atomic_multi_key(spec, command.argv));
   return (spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScript) && (spec.flags & kBlocking) == 0 &&
          is_across(places_.of_keys(spec, command.argv));
 }
 
 // A client that accepts stale reads does not pay for locks.
-std::optional<KeyPlace> CommandSender::atomic_place(const CommandSpec& spec, Argv argv) const {
+std::optional<KeyPlace> CommandSender::place_for_atomic_multi_key(const CommandSpec& spec, Argv argv) const {
   constexpr size_t kKeysMax = 10'000, kBytesMax = 16U << 20;
   if (argv.size() == 2 || argv.size() > 1 + kKeysMax || (spec.flags & kTakesSamples) != 0) return std::nullopt;
   const Consistency level = prefixes_.with.value_or(client_.reads);
@@ -129,7 +129,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   if (!run_alone(spec, argv)) return;
   if (spec.form == CommandForm::kAllKeyspaces) place = {};
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
-  const uint64_t sequence = open(spec, argv, place.keyspace);
+  const uint64_t sequence = open_reply_slot(spec, argv, place.keyspace);
   if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
   if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault &&
       traced_.id() == 0) {
@@ -149,7 +149,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
 void CommandSender::send_swap(const CommandSpec& spec, Argv argv) {
   if (!run_alone(spec, argv)) return;
   const std::array words{kSwapDatabasesCommand.name, argv[1], argv[2]};
-  const uint64_t sequence = open(spec, argv, {});
+  const uint64_t sequence = open_reply_slot(spec, argv, {});
   hub_.listeners.tracking.flushes(client_.id, sequence);
   hand_over(kSwapDatabasesCommand, words, {}, sequence, {{&spec, nullptr, argv}});
 }

@@ -143,14 +143,14 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),
                   place = *place, identity](uint64_t sequence, std::string_view reply) mutable {
     if (!reply.starts_with('-')) hub_.cross_slot_scripts.stayed(identity);
-    return send_script_on(script, place, sequence, reply);
+    return resend_script_to_named_slot(script, place, sequence, reply);
   };
   send_rewritten(carrier, words, *place, account, std::move(rewrite));
 }
 
 // Handles a script that the leader has returned without effects, because it uses another slot. No further command
 // starts until it has run as a transaction across ranges.
-void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) {
+void CommandSender::queue_script_for_cross_range_retry(uint64_t sequence, std::string_view reply) {
   if (!replies_.is_open(sequence)) return;
   Decoder in(reply.substr(1));
   hub_.cross_slot_scripts.left(in.u64());
@@ -158,7 +158,7 @@ void CommandSender::take_back_script(uint64_t sequence, std::string_view reply) 
   await_replies();
 }
 
-void CommandSender::send_scripts_across() {
+void CommandSender::retry_script_across_ranges() {
   const auto script = leaving_.extract(replies_.oldest());
   if (!script) return;
   Decoder in(script.mapped());
@@ -178,8 +178,8 @@ void CommandSender::send_scripts_across() {
 }
 
 // A script without keys may name the slot of the first one that it uses, and is sent there.
-std::optional<std::string> CommandSender::send_script_on(std::vector<std::string>& script, KeyPlace place,
-                                                         uint64_t sequence, std::string_view reply) {
+std::optional<std::string> CommandSender::resend_script_to_named_slot(std::vector<std::string>& script, KeyPlace place,
+                                                                      uint64_t sequence, std::string_view reply) {
   if (!reply.starts_with(kRunsInSlot) || script.empty()) return std::string(reply);
   std::from_chars(reply.begin() + kRunsInSlot.size(), reply.end(), place.slot);
   place.slot %= sharding::kSlots;

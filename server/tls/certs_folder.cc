@@ -57,7 +57,7 @@ Result<void> replace_pem(const fs::path& path, const std::string& text, bool sec
   return Error{ErrorCode::kIoError, fmt::format("{} cannot be written: {}", path.string(), why)};
 }
 
-Result<void> check_places(const CertsFolder& folder) {
+Result<void> check_folder_and_key_paths(const CertsFolder& folder) {
   if (folder.dir.empty() || folder.ca_key.empty()) return refused_order("--certs-dir and --ca-key must not be empty");
   std::error_code ignored;
   const fs::path way = fs::weakly_canonical(fs::absolute(folder.ca_key), ignored)
@@ -69,7 +69,7 @@ Result<void> check_places(const CertsFolder& folder) {
 
 Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std::string& stem,
                                            const CertificateOrder& order) {
-  CAIRN_TRY_VOID(check_places(folder));
+  CAIRN_TRY_VOID(check_folder_and_key_paths(folder));
   const fs::path certificate = folder.dir / (stem + ".crt"), key = folder.dir / (stem + ".key");
   for (const fs::path& path : {certificate, key}) {
     if (!folder.overwrite && is_there(path))
@@ -96,7 +96,7 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
 }  // namespace
 
 Result<CertsFolder::Written> CertsFolder::create_authority(int64_t lifetime) const {
-  CAIRN_TRY_VOID(check_places(*this));
+  CAIRN_TRY_VOID(check_folder_and_key_paths(*this));
   if (!overwrite && is_there(ca_key)) {
     return refused_order(ca_key.string() +
                          " exists already. Name another --ca-key for an additional CA; --overwrite replaces this key");
@@ -130,7 +130,8 @@ Result<CertsFolder::Written> CertsFolder::create_client(const std::string& user,
   return create_signed(*this, "client." + user, {user, {}, {now - kClockSlack, now + lifetime}});
 }
 
-Result<CertsFolder::Written> CertsFolder::complete(std::vector<std::string> hosts, int64_t lifetime) const {
+Result<CertsFolder::Written> CertsFolder::create_missing_certificates(std::vector<std::string> hosts,
+                                                                      int64_t lifetime) const {
   Written written;
   if (!is_there(dir / kBundleFile)) {
     if (is_there(ca_key))

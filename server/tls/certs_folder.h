@@ -27,7 +27,7 @@ struct CertsFolder {
   Result<Written> create_node(std::vector<std::string> hosts, int64_t lifetime) const;
   Result<Written> create_client(const std::string& user, int64_t lifetime) const;
   // Creates whichever is missing of a certificate authority and the node's certificate.
-  Result<Written> complete(std::vector<std::string> hosts, int64_t lifetime) const;
+  Result<Written> create_missing_certificates(std::vector<std::string> hosts, int64_t lifetime) const;
 };
 
 }  // namespace cairn::server

@@ -101,7 +101,7 @@ Result<void> NodeTls::configure(const config::TlsSettings& settings, bool serves
   return {};
 }
 
-void NodeTls::look(const Log& log) {
+void NodeTls::reload_changed_files(const Log& log) {
   for (const TlsUse use : kTlsUses) reload_if_changed(use, log);
 }
 

@@ -66,7 +66,7 @@ class NodeTls {
   Result<void> configure(const config::TlsSettings& settings, bool serves_clients);
   // Reloads the certificate files whose content has changed. If the new files are bad, the old ones stay in use, and
   // that is logged once.
-  void look(const Log& log);
+  void reload_changed_files(const Log& log);
 
   std::shared_ptr<const TlsContext> context(TlsUse use) const;  // Null: TLS is off for this kind of connection.
   std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain

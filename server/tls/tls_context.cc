@@ -14,7 +14,7 @@ namespace {
 // The lifetime of session tickets. It bounds how long an expired certificate can still resume a session.
 constexpr long kTicketSeconds = 300;
 
-Error unfit(const PemFile& file, std::string_view what) {
+Error unusable_pem_error(const PemFile& file, std::string_view what) {
   return {ErrorCode::kInvalidArgument, fmt::format("the certificate in {} {}", config::visible(file.path), what)};
 }
 
@@ -53,7 +53,7 @@ void add_intermediates(SSL_CTX* context, const Certificates& chain, const Certif
 }
 
 // Verifies the node's own certificate chain, and returns the expiry time of its CA.
-Result<int64_t> verify_own(SSL_CTX* context, const TlsFileSet& files, int purpose, int64_t now) {
+Result<int64_t> verify_own_certificate(SSL_CTX* context, const TlsFileSet& files, int purpose, int64_t now) {
   X509* own = SSL_CTX_get0_certificate(context);
   STACK_OF(X509)* between = nullptr;
   SSL_CTX_get0_chain_certs(context, &between);
@@ -68,15 +68,15 @@ Result<int64_t> verify_own(SSL_CTX* context, const TlsFileSet& files, int purpos
   ERR_clear_error();
   const int error = X509_STORE_CTX_get_error(check.get());
   if (error == X509_V_ERR_INVALID_PURPOSE) {
-    return unfit(files.cert, purpose == X509_PURPOSE_SSL_SERVER
-                                 ? "is not made for servers (its extended key usage lacks serverAuth)"
-                                 : "cannot dial other nodes (its extended key usage lacks clientAuth)");
+    return unusable_pem_error(files.cert, purpose == X509_PURPOSE_SSL_SERVER
+                                              ? "is not made for servers (its extended key usage lacks serverAuth)"
+                                              : "cannot dial other nodes (its extended key usage lacks clientAuth)");
   }
   const std::string issuer = facts_of(*own).issuer, bundle = config::visible(files.ca.path);
   if (error == X509_V_ERR_CERT_HAS_EXPIRED)
-    return unfit(files.cert, fmt::format("is from a CA that has expired in {}: {}", bundle, issuer));
-  return unfit(files.cert, fmt::format("is from an unknown CA, {}, which {} does not have ({})", issuer, bundle,
-                                       X509_verify_cert_error_string(error)));
+    return unusable_pem_error(files.cert, fmt::format("is from a CA that has expired in {}: {}", bundle, issuer));
+  return unusable_pem_error(files.cert, fmt::format("is from an unknown CA, {}, which {} does not have ({})", issuer,
+                                                    bundle, X509_verify_cert_error_string(error)));
 }
 
 }  // namespace
@@ -101,7 +101,7 @@ Result<std::shared_ptr<const TlsContext>> TlsContext::make(TlsFileSet files, Tls
   if (context->rules_.trusts_system) SSL_CTX_set_default_verify_paths(context->native_);
   if (!context->files_.ca.path.empty() && !context->rules_.bundle_only_for_chain)
     CAIRN_TRY_VOID(context->load_bundle(now));
-  if (!context->files_.cert.path.empty()) CAIRN_TRY_VOID(context->load_own(now));
+  if (!context->files_.cert.path.empty()) CAIRN_TRY_VOID(context->load_own_certificate(now));
   ERR_clear_error();
   return std::shared_ptr<const TlsContext>(context);
 }
@@ -127,7 +127,7 @@ Result<void> TlsContext::load_bundle(int64_t now) {
                                                         config::visible(files_.ca.path), utc_text(ends))};
 }
 
-Result<void> TlsContext::load_own(int64_t now) {
+Result<void> TlsContext::load_own_certificate(int64_t now) {
   CAIRN_TRY(const Certificates chain, parse_certificates(files_.cert));
   CAIRN_TRY(const Owned<EVP_PKEY> key, parse_private_key(files_.key));
   X509& own = *chain.front();
@@ -140,27 +140,29 @@ Result<void> TlsContext::load_own(int64_t now) {
   for (const Owned<X509>& link : chain) {
     const CertificateFacts facts = facts_of(*link);
     if (facts.ends <= now)
-      return unfit(files_.cert, fmt::format("({}) has expired on {}", facts.subject, utc_text(facts.ends)));
+      return unusable_pem_error(files_.cert,
+                                fmt::format("({}) has expired on {}", facts.subject, utc_text(facts.ends)));
     if (facts.begins > now) {
-      return unfit(files_.cert, fmt::format("({}) is not valid before {}, and the clock here says {}", facts.subject,
-                                            utc_text(facts.begins), utc_text(now)));
+      return unusable_pem_error(files_.cert, fmt::format("({}) is not valid before {}, and the clock here says {}",
+                                                         facts.subject, utc_text(facts.begins), utc_text(now)));
     }
     certificate_ends_ = std::min(facts.ends, certificate_ends_.value_or(facts.ends));
     const bool taken = link.get() == &own ? SSL_CTX_use_certificate(native_, &own) == 1 &&
                                                 SSL_CTX_use_PrivateKey(native_, key.get()) == 1
                                           : SSL_CTX_add1_chain_cert(native_, link.get()) == 1;
-    if (!taken) return unfit(files_.cert, "is refused by OpenSSL: " + openssl_reason());
+    if (!taken) return unusable_pem_error(files_.cert, "is refused by OpenSSL: " + openssl_reason());
   }
   if (const auto bundle = parse_certificates(files_.ca)) add_intermediates(native_, chain, *bundle, now);
   const std::vector<std::string>& names = rules_.node_names;
   if (!names.empty() && std::ranges::none_of(names, [&](const std::string& name) { return has_name(own, name); })) {
-    return unfit(files_.cert, fmt::format("is not that of a node: it lacks the alternative name {}. `cairnd cert "
+    return unusable_pem_error(files_.cert,
+                              fmt::format("is not that of a node: it lacks the alternative name {}. `cairnd cert "
                                           "create-node` makes one, and peer.tls_names allows other names",
                                           fmt::join(names, " or ")));
   }
   if (!rules_.one_authority) return {};
-  CAIRN_TRY(authority_ends_, verify_own(native_, files_, X509_PURPOSE_SSL_SERVER, now));
-  if (!names.empty()) CAIRN_TRY_VOID(verify_own(native_, files_, X509_PURPOSE_SSL_CLIENT, now));
+  CAIRN_TRY(authority_ends_, verify_own_certificate(native_, files_, X509_PURPOSE_SSL_SERVER, now));
+  if (!names.empty()) CAIRN_TRY_VOID(verify_own_certificate(native_, files_, X509_PURPOSE_SSL_CLIENT, now));
   return {};
 }
 

@@ -54,7 +54,7 @@ class TlsContext {
  private:
   TlsContext(TlsFileSet files, TlsRules rules);
   Result<void> load_bundle(int64_t now);
-  Result<void> load_own(int64_t now);
+  Result<void> load_own_certificate(int64_t now);
 
   const TlsFileSet files_;
   const TlsRules rules_;

@@ -160,11 +160,11 @@ void TlsStream::shake() {
   if (result == 1) {
     state_ = State::kOpen;
   } else {
-    stopped(result);
+    handle_ssl_error(result);
   }
 }
 
-void TlsStream::stopped(int result) {
+void TlsStream::handle_ssl_error(int result) {
   const int error = SSL_get_error(ssl_, result);
   if (error == SSL_ERROR_WANT_READ) return;
   if (error == SSL_ERROR_ZERO_RETURN && state_ == State::kOpen) {
@@ -185,7 +185,7 @@ size_t TlsStream::read(std::span<char> space) {
   size_t filled = 0;
   while (filled < space.size() && holds_input()) {
     size_t got = 0;
-    if (SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &got) != 1) stopped(0);
+    if (SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &got) != 1) handle_ssl_error(0);
     filled += got;
   }
   if (output_.size() > written_ + written_ / 16 + kUnaskedOutputMax && state_ == State::kOpen) {

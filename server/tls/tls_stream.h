@@ -64,7 +64,7 @@ class TlsStream {
  private:
   struct Callbacks;
   TlsStream(std::shared_ptr<const TlsContext> context, std::vector<std::string> names);
-  void stopped(int result);
+  void handle_ssl_error(int result);
 
   const std::shared_ptr<const TlsContext> context_;
   const std::vector<std::string> names_;

@@ -9,7 +9,7 @@
 
 namespace cairn::server::transfer {
 namespace {
-bool goes_by_rpush(const Piece& piece) {
+bool is_sent_with_rpush(const Piece& piece) {
   return piece.value.type == ValueType::kList || piece.value.type == ValueType::kJson;
 }
 
@@ -60,7 +60,7 @@ std::vector<Request> commands_for(const Piece& piece) {
       break;
     case ValueType::kBloom:
     case ValueType::kSeries:
-      out.emplace_back().add({"RESTORE", key, "0", rdb::addition_payload(value), "REPLACE"});
+      out.emplace_back().add({"RESTORE", key, "0", rdb::append_blocks_payload(value), "REPLACE"});
       break;
   }
   return out;
@@ -82,14 +82,14 @@ std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan) {
 }
 
 std::vector<std::string> document_end_for(const Piece& last, std::string_view expire_ms) {
-  return {"RESTORE", last.key.name, std::string(expire_ms), rdb::document_end_payload(last.through()),
+  return {"RESTORE", last.key.name, std::string(expire_ms), rdb::document_end_payload(last.elements_so_far()),
           "ABSTTL",  "REPLACE"};
 }
 
 Result<void> ClusterSink::load_code() {
   const auto load = [&](std::initializer_list<std::string_view> words, const std::string& what) -> Result<void> {
     CAIRN_TRY(const std::string reply, target_.call(0, words));
-    return reply.starts_with('-') ? with_context(leaves_of(reply).error(), what) : Result<void>();
+    return reply.starts_with('-') ? with_context(flatten_reply(reply).error(), what) : Result<void>();
   };
   for (const auto& [name, text] : plan_.libraries)
     CAIRN_TRY_VOID(load({"FUNCTION", "LOAD", "REPLACE", text}, "library " + name));
@@ -112,7 +112,7 @@ Result<void> ClusterSink::take_definition(const Command& definition) {
             target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
   if (is_error(reply, kIndexExists) || is_error(reply, kAliasExists))
     plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
-  return plan_.judge_reply(definition, reply);
+  return plan_.check_definition_reply(definition, reply);
 }
 
 Result<void> ClusterSink::count_existing() {
@@ -142,27 +142,27 @@ Result<void> ClusterSink::send_small(uint64_t database, const Piece& piece) {
       ++counts_.written;
       return {};
     }
-    const Result<void> done = exists ? count_existing() : leaves_of(reply).error();
+    const Result<void> done = exists ? count_existing() : flatten_reply(reply).error();
     return done ? done : with_context(done.error(), key.text());
   };
   return target_.send(database, std::move(request));
 }
 
-Result<std::vector<std::string>> ClusterSink::once(uint64_t database, const Request& commands) {
+Result<std::vector<std::string>> ClusterSink::run_transaction_exactly_once(uint64_t database, const Request& commands) {
   Request all;
   all.add({"MULTI"}).bytes += commands.bytes;
   all.commands += commands.commands;
   all.add({"CAIRN.ONCE", fmt::format("{}-{}", run_, ++tokens_), "EXEC"});
   CAIRN_TRY(const std::string reply, target_.call(database, std::move(all)));
-  return leaves_of(reply);
+  return flatten_reply(reply);
 }
 
 Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
   CAIRN_TRY(const std::string expiry, target_.call(database, {"PEXPIRETIME", key.name}));
-  CAIRN_TRY_VOID(leaves_of(expiry));
+  CAIRN_TRY_VOID(flatten_reply(expiry));
   const bool due = is_due(key);
   counts_.due += due;
-  if (is_present(expiry) && (due || existing_ != Existing::kReplace)) {
+  if (expiry_reply_means_key_exists(expiry) && (due || existing_ != Existing::kReplace)) {
     if (!due) CAIRN_TRY_VOID(count_existing());
     return false;
   }
@@ -171,7 +171,7 @@ Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
   // No Redis command can make a deleted entry pending. So the consumer groups are restored first, in one payload.
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && !due)
     start.add({"RESTORE", key.name, kUnfinished, groups->second, "ABSTTL"});
-  CAIRN_TRY_VOID(once(database, start));
+  CAIRN_TRY_VOID(run_transaction_exactly_once(database, start));
   return !due;
 }
 
@@ -183,22 +183,22 @@ Result<void> ClusterSink::write_elements(uint64_t database, const Piece& piece) 
   if (bytes > plan_.command_bytes) return write_one_by_one(database, piece, std::move(commands));
   Request all{.commands = commands.size()};
   for (const Request& command : commands) all.bytes += command.bytes;
-  CAIRN_TRY(const auto replies, once(database, all));
-  if (goes_by_rpush(piece) && (replies.empty() || replies[0] != std::to_string(piece.through())))
+  CAIRN_TRY(const auto replies, run_transaction_exactly_once(database, all));
+  if (is_sent_with_rpush(piece) && (replies.empty() || replies[0] != std::to_string(piece.elements_so_far())))
     return Error{ErrorCode::kInUse, "another client has changed it meanwhile"};
   return {};
 }
 
 // One element fills a whole command. Only RPUSH would do harm if it ran twice, so only that needs a token.
 Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands) {
-  if (goes_by_rpush(piece)) {
+  if (is_sent_with_rpush(piece)) {
     const std::string token = fmt::format("{}-{}", run_, ++tokens_);
     commands.front() = std::move(Request().add({"CAIRN.ONCE", token, "RPUSH", piece.key.name}, piece.value.items));
   }
   for (Request& command : commands) {
     command.done = [](std::string_view reply, bool repeated) -> Result<void> {
       const bool had_run = repeated && is_error(reply, kStreamIdTooSmall);
-      return reply.starts_with('-') && !had_run ? leaves_of(reply).error() : Result<void>();
+      return reply.starts_with('-') && !had_run ? flatten_reply(reply).error() : Result<void>();
     };
     CAIRN_TRY_VOID(target_.send(database, std::move(command)));
     CAIRN_TRY_VOID(target_.wait());
@@ -213,7 +213,7 @@ Result<void> ClusterSink::end_document(uint64_t database, const Piece& last) {
   request.add({}, document_end_for(last, kUnfinished)).done = [](std::string_view reply,
                                                                  bool repeated) -> Result<void> {
     const bool had_run = repeated && reply.starts_with("-WRONGTYPE");
-    return reply.starts_with('-') && !had_run ? leaves_of(reply).error() : Result<void>();
+    return reply.starts_with('-') && !had_run ? flatten_reply(reply).error() : Result<void>();
   };
   CAIRN_TRY_VOID(target_.send(database, std::move(request)));
   return target_.wait();
@@ -229,10 +229,10 @@ Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
   if (!piece.last) return {};
   if (piece.value.type == ValueType::kJson) CAIRN_TRY_VOID(end_document(database, piece));
   for (Request& command : stream_end_for(piece, plan_))
-    CAIRN_TRY_VOID(once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
+    CAIRN_TRY_VOID(run_transaction_exactly_once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
   Request end;
   key.expire_ms == 0 ? end.add({"PERSIST", key.name}) : end.add({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
-  CAIRN_TRY_VOID(once(database, end));
+  CAIRN_TRY_VOID(run_transaction_exactly_once(database, end));
   ++counts_.written;
   return {};
 }

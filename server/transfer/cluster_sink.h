@@ -44,7 +44,7 @@ class ClusterSink final : public Sink {
   Result<void> end_document(uint64_t database, const Piece& last);
   bool is_due(const Key& key) const { return !plan_.writes_due_keys && transfer::is_due(key.expire_ms, clock_); }
   Result<void> count_existing();
-  Result<std::vector<std::string>> once(uint64_t database, const Request& commands);
+  Result<std::vector<std::string>> run_transaction_exactly_once(uint64_t database, const Request& commands);
 
   Target& target_;
   const Plan& plan_;

@@ -78,12 +78,12 @@ bool are_equal_documents(std::string_view one, std::string_view other) {
   if (!left || !right) return false;
   WorkBudget unlimited;
   json::Source source(unlimited);
-  source.allow_for(left->bytes.size() + right->bytes.size());
+  source.raise_step_limit_for(left->bytes.size() + right->bytes.size());
   return json::are_equal(source, left->value(), right->value()) && source.complete();
 }
 
 bool has_samples(std::string_view reply, const series::Samples& samples) {
-  const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
+  const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
   if (words.size() != 2 * samples.size()) return false;
   for (size_t i = 0; i < samples.size(); ++i) {
     double value = 0;
@@ -94,7 +94,7 @@ bool has_samples(std::string_view reply, const series::Samples& samples) {
 }
 }  // namespace
 
-void Comparison::differs(uint64_t database, const std::string& key, std::string_view what) {
+void Comparison::report_difference(uint64_t database, const std::string& key, std::string_view what) {
   std::string line = fmt::format("db {} key {}: {}", database, shown(key), what);
   differing_ != nullptr ? void((*differing_)[{database, key}] = std::move(line)) : report_(line);
 }
@@ -102,8 +102,8 @@ void Comparison::differs(uint64_t database, const std::string& key, std::string_
 Result<void> Comparison::expect_absent(const KeyName& key, std::string_view otherwise) {
   Request request;
   request.add({"EXISTS", key.second}).done = [this, key, otherwise](std::string_view reply, bool) -> Result<void> {
-    CAIRN_TRY_VOID(leaves_of(reply));
-    if (reply != ":0\r\n") differs(key.first, key.second, otherwise);
+    CAIRN_TRY_VOID(flatten_reply(reply));
+    if (reply != ":0\r\n") report_difference(key.first, key.second, otherwise);
     return {};
   };
   return target_.send(key.first, std::move(request));
@@ -136,11 +136,14 @@ void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::strin
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
         !is_error(reply, kNoSuchKey) && !is_error(reply, kNoSuchSeries))
-      return with_context(leaves_of(reply).error(), key.text());
+      return with_context(flatten_reply(reply).error(), key.text());
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;
     const bool unfinished = reply.substr(1).starts_with(kUnfinished);
-    differs(key.database, key.name, reply == "+none\r\n" ? "missing" : unfinished ? "its import is unfinished" : what);
+    report_difference(key.database, key.name,
+                      reply == "+none\r\n" ? "missing"
+                      : unfinished         ? "its import is unfinished"
+                                           : what);
     return {};
   };
   outcome_ = target_.send(subject_->key.database, std::move(request));
@@ -160,7 +163,7 @@ Result<void> Comparison::take(const Piece& piece) {
   for (const uint64_t ms : piece.value.expiries) {
     if (ms > now && (subject_->changes_ms == 0 || ms < subject_->changes_ms)) subject_->changes_ms = ms;
   }
-  subject_->elements += piece.through() - piece.before -
+  subject_->elements += piece.elements_so_far() - piece.before -
                         static_cast<uint64_t>(std::ranges::count_if(piece.value.expiries,
                                                                     [&](uint64_t ms) { return ms != 0 && ms <= now; }));
   if (subject_->elements == 0 && piece.value.type == ValueType::kHash) return {};  // A hash without fields is no key.
@@ -186,7 +189,7 @@ void Comparison::compare_elements(const Piece& piece) {
     case ValueType::kString: return compare_string(key, items[0]);
     case ValueType::kList:
       expect(Reply().texts(items), "other elements",
-             {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.through() - 1)});
+             {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.elements_so_far() - 1)});
       return expect_length("LLEN");
     case ValueType::kSet:
       each.array(items.size());
@@ -300,7 +303,12 @@ void Comparison::compare_entries(const Piece& piece) {
   }
   if (!piece.last) return;
   Reply info;
-  info.array(20).text("length").number(piece.through()).any(4).text("last-generated-id").text(value.last_id.text());
+  info.array(20)
+      .text("length")
+      .number(piece.elements_so_far())
+      .any(4)
+      .text("last-generated-id")
+      .text(value.last_id.text());
   info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
   expect(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
@@ -350,11 +358,11 @@ Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by)
   std::string cursor = "0";
   do {
     CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
-    CAIRN_TRY(const std::vector<std::string> page, leaves_of(reply));
+    CAIRN_TRY(const std::vector<std::string> page, flatten_reply(reply));
     if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
     cursor = page[0];
     for (const std::string& key : std::span(page).subspan(1)) {
-      if (!std::ranges::binary_search(seen_, hash64(key, named_by))) differs(named_by, key, kStranger);
+      if (!std::ranges::binary_search(seen_, hash64(key, named_by))) report_difference(named_by, key, kStranger);
     }
   } while (cursor != "0");
   return {};

@@ -36,7 +36,7 @@ class Comparison final : public Sink {
   void compare_string(const std::string& key, const std::string& value);
   void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
               std::span<const std::string> more = {});
-  void differs(uint64_t database, const std::string& key, std::string_view what);
+  void report_difference(uint64_t database, const std::string& key, std::string_view what);
   void compare_elements(const Piece& piece);
   void compare_fields(const Piece& piece);
   void compare_entries(const Piece& piece);

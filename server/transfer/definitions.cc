@@ -33,7 +33,7 @@ std::string definition_text(const Command& definition) {
   return fmt::format("{} {}", what, shown(words[1]));
 }
 
-bool is_defined(std::string_view name, std::string_view reply) {
+bool reply_means_definition_done(std::string_view name, std::string_view reply) {
   if (!reply.starts_with('-')) return true;
   const std::string command = ascii_lower(name);
   if (command == "ts.createrule") return is_error(reply, kHasSourceRule) || is_error(reply, kNoSuchSeries);

@@ -21,6 +21,6 @@ std::string definition_text(const Command& definition);
 
 // Whether the reply to the command of this name means that nothing is left to do. An earlier try may have run it, a key
 // of the rule may have expired, and the index may have been dropped or left out.
-bool is_defined(std::string_view name, std::string_view reply);
+bool reply_means_definition_done(std::string_view name, std::string_view reply);
 
 }  // namespace cairn::server::transfer

@@ -29,14 +29,14 @@ std::string needs_documents_level(std::string_view what) {
   return fmt::format("{} for a cluster below level {}", what, kModuleImportsLevel);
 }
 
-bool fits(const Piece& piece, const TargetFacts& facts) {
+bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
   size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
   for (const std::string& item : piece.value.items) {
     longest = std::max(longest, item.size());
     if (piece.whole.empty()) all += item.size() + kItemBytes;
   }
   if (piece.value.type == ValueType::kSeries) {  // Its labels and blocks are one argument.
-    longest = std::max(longest, rdb::addition_payload(piece.value).size());
+    longest = std::max(longest, rdb::append_blocks_payload(piece.value).size());
     if (piece.whole.empty()) all += longest;
   }
   if (longest > facts.argument_bytes) return false;
@@ -104,15 +104,17 @@ bool Plan::can_have_rule(uint64_t database, std::string_view source, std::string
   return whole.contains(database) || sharding::key_slot(source) == sharding::key_slot(destination);
 }
 
-Result<void> Plan::judge_reply(const Command& definition, std::string_view reply) const {
-  if (is_defined(definition.words[0], reply)) return {};
-  const std::string why = with_context(leaves_of(reply).error(), definition_text(definition)).message;
+Result<void> Plan::check_definition_reply(const Command& definition, std::string_view reply) const {
+  if (reply_means_definition_done(definition.words[0], reply)) return {};
+  const std::string why = with_context(flatten_reply(reply).error(), definition_text(definition)).message;
   if (!skips_unsupported) return refusal(why + ". --skip-unsupported leaves it out");
   warn("left out: " + why);
   return {};
 }
 
-bool is_present(std::string_view expiry) { return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished); }
+bool expiry_reply_means_key_exists(std::string_view expiry) {
+  return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished);
+}
 
 Result<void> check_no_eviction(Target& target, const Plan& plan) {
   std::set<uint64_t> numbers;
@@ -132,7 +134,7 @@ Result<void> check_no_eviction(Target& target, const Plan& plan) {
 
 Result<std::map<std::string, std::string>> libraries_of(Target& target) {
   CAIRN_TRY(const std::string reply, target.call(0, {"FUNCTION", "DUMP"}));
-  CAIRN_TRY(const std::vector<std::string> dump, leaves_of(reply));
+  CAIRN_TRY(const std::vector<std::string> dump, flatten_reply(reply));
   const auto payload = rdb::check_footer(dump.empty() ? std::string_view() : dump[0]);
   const auto texts = payload ? rdb::read_libraries(payload->body, reply.size()) : std::nullopt;
   if (!texts) return refusal("the cluster's answer to FUNCTION DUMP is malformed");
@@ -151,13 +153,13 @@ Result<void> ImportSurvey::take(const Piece& piece) {
   const ValueType type = piece.value.type;
   if (!facts_.takes_modules && (type == ValueType::kJson || type == ValueType::kBloom || type == ValueType::kSeries))
     return unsupported(&key, needs_documents_level(fmt::format("data of the type {}", to_string(type))));
-  if (!fits(piece, facts_)) {
+  if (!fits_target_size_limits(piece, facts_)) {
     return unsupported(&key, fmt::format("an element above limits.value_max or limits.command_bytes in a {}",
                                          to_string(piece.value.type)));
   }
   if (!piece.last) return {};
-  CAIRN_TRY_VOID(check_rules(key));
-  if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_groups(piece));
+  CAIRN_TRY_VOID(check_key_against_prefix_rules(key));
+  if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_stream_groups_import(piece));
   if (plan_.left_out.contains(key.offset)) return {};
   const bool due = is_due(key.expire_ms, clock_);
   ++(due ? plan_.due : plan_.keys);
@@ -165,11 +167,11 @@ Result<void> ImportSurvey::take(const Piece& piece) {
                                                                                       : check_absent(key);
 }
 
-Result<void> ImportSurvey::plan_groups(const Piece& last) {
+Result<void> ImportSurvey::plan_stream_groups_import(const Piece& last) {
   const rdb::Value& stream = last.value;
   const size_t bytes_max = std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7);
   const bool suits_xsetid =
-      stream.added >= last.through() && stream.added <= INT64_MAX && stream.highest_deleted <= stream.last_id;
+      stream.added >= last.elements_so_far() && stream.added <= INT64_MAX && stream.highest_deleted <= stream.last_id;
   if (std::string groups = rdb::groups_payload(stream.groups); suits_xsetid && groups.size() <= bytes_max) {
     plan_.groups[last.key.offset] = std::move(groups);
     return {};
@@ -230,15 +232,15 @@ Result<void> ImportSurvey::take_definition(const Command& definition) {
 }
 
 // Fetches the cluster's prefix rules. If the user may not list them, none are assumed.
-Result<void> ImportSurvey::learn_rules() {
+Result<void> ImportSurvey::fetch_prefix_rules() {
   CAIRN_TRY(const std::string reply, target_.call(0, {"CAIRN.IMPORT", "RULES"}));
-  const std::vector<std::string> words = leaves_of(reply).value_or(std::vector<std::string>());
+  const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
   const auto number = [&](size_t at) { return std::strtoull(words[at].c_str(), nullptr, 10); };
   for (size_t at = 0; at + 2 < words.size(); at += 3) rules_.push_back({words[at], number(at + 1), number(at + 2)});
   return {};
 }
 
-Result<void> ImportSurvey::check_rules(const Key& key) {
+Result<void> ImportSurvey::check_key_against_prefix_rules(const Key& key) {
   const uint64_t named = rules_.empty() ? 0 : plan_.databases.at(key.database);
   uint64_t holder = named;
   for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
@@ -251,7 +253,7 @@ Result<void> ImportSurvey::check_rules(const Key& key) {
 }
 
 Result<void> ImportSurvey::check_database(uint64_t database) {
-  if (plan_.databases.empty() && facts_.keyspaces.size() != 1) CAIRN_TRY_VOID(learn_rules());
+  if (plan_.databases.empty() && facts_.keyspaces.size() != 1) CAIRN_TRY_VOID(fetch_prefix_rules());
   const auto chosen = choices_.databases.find(database);
   const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
   const auto wrong = [&](std::string_view why) {
@@ -281,8 +283,8 @@ Result<void> ImportSurvey::check_database(uint64_t database) {
 Result<void> ImportSurvey::check_absent(const Key& key) {
   Request request;
   request.add({"PEXPIRETIME", key.name}).done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
-    if (reply.starts_with('-')) return with_context(leaves_of(reply).error(), key.text());
-    if (is_present(reply)) return refusal(fmt::format("{} {}", key.text(), kExistsAdvice));
+    if (reply.starts_with('-')) return with_context(flatten_reply(reply).error(), key.text());
+    if (expiry_reply_means_key_exists(reply)) return refusal(fmt::format("{} {}", key.text(), kExistsAdvice));
     return {};
   };
   return target_.send(plan_.databases[key.database], std::move(request));

@@ -73,14 +73,14 @@ struct Plan {
   // Whether this database of the cluster can have a rule of a time series between the two keys.
   bool can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const;
   // Takes the cluster's reply to a definition. A refusal is an error, unless the plan skips what is unsupported.
-  Result<void> judge_reply(const Command& definition, std::string_view reply) const;
+  Result<void> check_definition_reply(const Command& definition, std::string_view reply) const;
 };
 
 // A large key has this expiry, the last millisecond but 41 of the year 9999, until its last piece is written.
 // So any later import knows that the key is unfinished, and begins it again.
 inline constexpr std::string_view kUnfinished = "253402300799958";
 // Tells from a reply to PEXPIRETIME whether the key exists. A key whose import is unfinished counts as absent.
-bool is_present(std::string_view expiry);
+bool expiry_reply_means_key_exists(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
 // Returns the function libraries of the cluster: each name with its source text.
@@ -120,12 +120,12 @@ class ImportSurvey final : public Sink {
   const Plan& plan() const { return plan_; }
 
  private:
-  Result<void> plan_groups(const Piece& last);
+  Result<void> plan_stream_groups_import(const Piece& last);
   Result<void> check_database(uint64_t database);
   Result<void> check_series_rule(const Command& rule);
   Result<void> check_absent(const Key& key);
-  Result<void> learn_rules();
-  Result<void> check_rules(const Key& key);
+  Result<void> fetch_prefix_rules();
+  Result<void> check_key_against_prefix_rules(const Key& key);
 
   Target& target_;
   const TargetFacts& facts_;

@@ -15,7 +15,7 @@ std::string Key::text() const { return fmt::format("key {} of database {} at byt
 
 std::string Command::text() const { return fmt::format("the command {} at byte {}", shown(words[0]), offset); }
 
-uint64_t Piece::through() const {
+uint64_t Piece::elements_so_far() const {
   if (value.type == ValueType::kStream) return before + value.entries.size();
   if (value.type == ValueType::kSeries) {
     uint64_t blocks = before;

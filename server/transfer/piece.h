@@ -39,7 +39,7 @@ struct Piece {
   uint16_t version = 0;         // The RDB version in which `whole` is encoded.
 
   bool first() const { return before == 0; }
-  uint64_t through() const;  // Returns the number of elements in this piece and all earlier ones.
+  uint64_t elements_so_far() const;  // Returns the number of elements in this piece and all earlier ones.
 };
 
 // A command from an append-only file or a running source. A source hands over its commands after all its keys.

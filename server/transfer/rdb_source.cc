@@ -131,7 +131,7 @@ class RdbReader {
       case kSlotSizes: return skip_lengths(3);
       case kNote: return read_note();
       case rdb::kLibrary: return pass_code(Code::kLibrary, in_.text());
-      case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_early_library(in_));
+      case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_pre_ga_function_library(in_));
       case kModuleNotes: return read_module_notes();
       case kKeyNotes: return skip_key_notes();
       default: return read_key(static_cast<rdb::Type>(first));
@@ -174,7 +174,7 @@ class RdbReader {
     uint64_t before = 0;
     const auto take = [&](const rdb::Value& value) {
       const Piece piece{key_, value, before, false};
-      before = piece.through();
+      before = piece.elements_so_far();
       return record_sink_result(sink_.take(piece));
     };
     in_.keep(static_cast<char>(type), piece_bytes_);

@@ -98,7 +98,7 @@ class RowReader final : Sink {
       const bool whole = before == 0 && !from_ms;
       const Piece piece{key, value, before, !from_ms, whole ? std::string_view(bytes) : "", 9};
       CAIRN_TRY_VOID(sink_.take(piece));
-      before = piece.through();
+      before = piece.elements_so_far();
     }
     return {};
   }

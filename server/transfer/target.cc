@@ -41,7 +41,7 @@ Result<std::string> Target::call(uint64_t database, std::initializer_list<std::s
   return call(database, std::move(Request().add(words)));
 }
 
-Result<std::vector<std::string>> leaves_of(std::string_view reply) {
+Result<std::vector<std::string>> flatten_reply(std::string_view reply) {
   std::vector<std::string> leaves;
   for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
     if (head.type == '-') return Error{ErrorCode::kUnsupported, "the cluster answers: " + std::string(head.text)};
@@ -62,7 +62,7 @@ Result<TargetFacts> TargetFacts::of(Target& target) {
   for (auto [name, limit] :
        {std::pair{"limits.value_max", &facts.argument_bytes}, {"limits.command_bytes", &facts.command_bytes}}) {
     CAIRN_TRY(const std::string reply, target.call(0, {"CONFIG", "GET", name}));
-    const auto pair = leaves_of(reply);
+    const auto pair = flatten_reply(reply);
     if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
   }
   CAIRN_TRY(const std::string info, target.call(0, {"INFO", "consensus"}));

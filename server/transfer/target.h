@@ -48,7 +48,7 @@ class Target {
 
 // Returns the strings and numbers of a reply in their order, without the arrays around them. It fails if the reply
 // contains an error.
-Result<std::vector<std::string>> leaves_of(std::string_view reply);
+Result<std::vector<std::string>> flatten_reply(std::string_view reply);
 
 // Returns the text of the first error in a reply, which may stand inside an array.
 std::optional<std::string_view> first_error_in(std::string_view reply);

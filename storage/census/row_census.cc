@@ -46,7 +46,7 @@ void RowCensus::lookup_begun(uint64_t memtable) {
   ++(of != nullptr ? of->lookups : table_lookups_);
 }
 
-RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
+RowSum RowCensus::on_lookup_finished(uint64_t memtable, const RowSum& before) {
   Part* const of = part(memtable);
   uint32_t& lookups = of != nullptr ? of->lookups : table_lookups_;
   CAIRN_ASSERT_MSG(lookups > 0, "a lookup ends that has not begun");
@@ -62,13 +62,13 @@ RowSum RowCensus::looked_up(uint64_t memtable, const RowSum& before) {
 }
 
 // A running scan depends on the abandoned lookup too, so its result is discarded.
-void RowCensus::lost() {
+void RowCensus::invalidate_count() {
   known_ = false;
   lost_ = parts_.back().memtable;
   count_.reset();
 }
 
-void RowCensus::counted(const RowSum& rows) {
+void RowCensus::on_count_done(const RowSum& rows) {
   CAIRN_ASSERT_MSG(counting(), "a count ends that has not begun, or was given up");
   const Count count = *std::exchange(count_, std::nullopt);
   tables_ += rows + count.since - total();
@@ -82,7 +82,7 @@ RowSum RowCensus::total() const {
   return total;
 }
 
-bool RowCensus::settled() const {
+bool RowCensus::all_lookups_done() const {
   return table_lookups_ == 0 && std::ranges::all_of(parts_, [](const Part& part) { return part.lookups == 0; });
 }
 

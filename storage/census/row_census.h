@@ -33,19 +33,20 @@ class RowCensus {
   void cleared(uint64_t next);           // there are no rows, and memtable `next` takes the next writes
   void lookup_begun(uint64_t memtable);  // A lookup has started for the previous versions of rows in this memtable.
   // Corrects the count by the previous versions that a lookup found, `before`. Returns the change of total().
-  RowSum looked_up(uint64_t memtable, const RowSum& before);
-  void lost();  // A lookup was abandoned, so the count is unknown until the next scan.
+  RowSum on_lookup_finished(uint64_t memtable, const RowSum& before);
+  void invalidate_count();  // A lookup was abandoned, so the count is unknown until the next scan.
 
-  // These report the start and result of a scan of all SSTables and sealed memtables. cleared() and lost() cancel it.
+  // These report the start and result of a scan of all SSTables and sealed memtables. cleared() and invalidate_count()
+  // cancel it.
   void count_begun() { count_ = Count{parts_.back().memtable, {}}; }
-  void counted(const RowSum& rows);
+  void on_count_done(const RowSum& rows);
   void count_failed() { count_.reset(); }
   bool counting() const { return count_.has_value(); }
 
   RowSum total() const;
   bool known() const { return known_; }
   // Whether all started lookups have finished.
-  bool settled() const;
+  bool all_lookups_done() const;
   // What the SSTables hold alone; nullopt: not known at the moment.
   std::optional<RowSum> tables() const;
 

@@ -13,12 +13,12 @@ constexpr Duration kScanRestMax = 60 * kSecond;
 constexpr size_t kUrgentScansMax = 2;
 }  // namespace
 
-void ScanTurns::ask(uint64_t bytes, Begin begin) {
+void ScanTurns::enqueue_scan(uint64_t bytes, Begin begin) {
   waiting_.emplace(begun_bytes_ + bytes, Waiting{bytes, std::move(begin)});
   start_next_scan();
 }
 
-void ScanTurns::ask_urgently(Begin begin) {
+void ScanTurns::enqueue_urgent_scan(Begin begin) {
   urgent_.push_back(std::move(begin));
   begin_urgent();
 }
@@ -37,7 +37,7 @@ void ScanTurns::begin_urgent() {
   }
 }
 
-bool ScanTurns::take_at_once() {
+bool ScanTurns::try_take_idle_turn() {
   if (holder_ != Holder::kNobody) return false;
   holder_ = Holder::kUrgent;
   return true;

@@ -24,13 +24,13 @@ class ScanTurns {
   ScanTurns(Executor& loop, const Clock& clock) : loop_(loop), clock_(clock) {}
 
   // `bytes` is about what the scan will read. `begin` may run inside this call.
-  void ask(uint64_t bytes, Begin begin);
+  void enqueue_scan(uint64_t bytes, Begin begin);
   // A scan that a caller waits for bypasses the queue. Scans pin buffers and memtables, so at most two urgent ones run
   // at once. Each must call end_urgent().
-  void ask_urgently(Begin begin);
+  void enqueue_urgent_scan(Begin begin);
   void end_urgent();
   // Lets an urgent scan also take the place of the one queued scan, if none is running. No pause follows such a scan.
-  bool take_at_once();
+  bool try_take_idle_turn();
   void end();
 
  private:

@@ -63,7 +63,7 @@ uint64_t DiskAccount::owed() const {
 }
 
 // A compaction that frees space may exceed the budget. Otherwise a node whose budget was lowered could never shrink.
-bool DiskAccount::grants(uint64_t bytes, DiskUse use) const {
+bool DiskAccount::has_space_for(uint64_t bytes, DiskUse use) const {
   const uint64_t kept = facts_.claimed + facts_.drawn + limits_.slack + facts_.debts.start;
   switch (use) {
     case DiskUse::kOwed: return true;
@@ -100,7 +100,7 @@ const char* DiskAccount::check_invariants() const {
   if (reserve_wanted() < for_start || reserve_beside_claims(kCountedMax) < for_start)
     return "the reserve file would shrink below what a restart needs";
   const uint64_t spendable = or_zero(capped_signed(facts_.free + facts_.reserve) - capped_signed(for_start));
-  if (for_start > 0 && grants(spendable + 1, DiskUse::kFreeing))
+  if (for_start > 0 && has_space_for(spendable + 1, DiskUse::kFreeing))
     return "a compaction could claim the disk space that a restart needs";
   return nullptr;
 }

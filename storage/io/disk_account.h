@@ -61,7 +61,7 @@ class DiskAccount {
   uint64_t size() const;  // The smallest of the budget, the quota and the size of the file system.
   const Facts& facts() const { return facts_; }
 
-  bool grants(uint64_t bytes, DiskUse use) const;
+  bool has_space_for(uint64_t bytes, DiskUse use) const;
   // Returns the target size of the reserve file. It is a little above the debts, but the file does not grow into space
   // that writers have claimed.
   uint64_t reserve_wanted() const;

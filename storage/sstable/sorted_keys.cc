@@ -62,7 +62,7 @@ SortedKeys::Below SortedKeys::below(std::string_view wanted) const {
   wanted.remove_prefix(shared);
   const uint64_t head = key_head(wanted);
   uint32_t count = heads_below(heads_.data(), size(), head);
-  if (count < size() && heads_[count] == head) count = rests_below(wanted, count);
+  if (count < size() && heads_[count] == head) count = count_suffixes_below(wanted, count);
   if (count == 0) return {};
   // The heads give the length of the common prefix, unless they are equal or the lower key is shorter than that.
   const uint64_t differing = heads_[count - 1] ^ head;
@@ -70,7 +70,7 @@ SortedKeys::Below SortedKeys::below(std::string_view wanted) const {
   return {count, shared + std::min(static_cast<size_t>(__builtin_clzll(differing)) / 8, rest(count - 1).size())};
 }
 
-uint32_t SortedKeys::rests_below(std::string_view key, uint32_t low) const {
+uint32_t SortedKeys::count_suffixes_below(std::string_view key, uint32_t low) const {
   const uint64_t head = heads_[low];
   uint32_t high = low + 1;
   if (high < size() && heads_[high] == head)

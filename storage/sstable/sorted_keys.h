@@ -39,7 +39,7 @@ class SortedKeys {
     return {rests_.data() + start, ends_[i] - start};
   }
   // Counts the key suffixes less than `key`. `low` is the first suffix with the same head as `key`.
-  uint32_t rests_below(std::string_view key, uint32_t low) const;
+  uint32_t count_suffixes_below(std::string_view key, uint32_t low) const;
   void add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels);
   const Stretch* stretch(uint32_t low, uint32_t high) const;  // Null: there is none.
 

@@ -91,7 +91,7 @@ TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 void TabletCensus::index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
   const size_t before = due_.bytes();
   due_.add(key, expiry_ms, time_ms);
-  due_shares_->grew(due_, before);
+  due_shares_->on_index_grown(due_, before);
   if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
 }
 
@@ -110,7 +110,7 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
     return;
   }
   if (op.kind == OpKind::kClear || !has_weight_(op.key)) return;
-  if (op.kind == OpKind::kPrefixDelete) return weigh_prefix(table, op.key);
+  if (op.kind == OpKind::kPrefixDelete) return account_prefix_deletion(table, op.key);
   uint64_t covered = 0;
   std::string_view old;
   const MemtableAnswer found = find_in_memtable(table, op.key, hash, covered, old);
@@ -122,7 +122,7 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
 }
 
 // Subtracts the size of the deleted rows: at once for those in this memtable, and after a lookup for older ones.
-void TabletCensus::weigh_prefix(Memtable& table, std::string_view prefix) {
+void TabletCensus::account_prefix_deletion(Memtable& table, std::string_view prefix) {
   if (table.unsorted() > kWeighedUnsortedMax) {
     table.keep_order();  // The next memtable does so too.
     return removed_many();
@@ -195,7 +195,7 @@ void TabletCensus::abandon_lookups() {
   first_ = {};
   prefixes_.clear();
   prefixes_bytes_ = 0;
-  counts_.lost();
+  counts_.invalidate_count();
 }
 
 void TabletCensus::start_lookup(JobPriority priority) {
@@ -232,8 +232,8 @@ void TabletCensus::on_lookup_done(const RowLookup& lookup) {
   CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
   const bool knew_tables = counts_.tables().has_value();
-  const RowSum change = counts_.looked_up(lookup.memtable, lookup.before);
-  if (lookup.failed) counts_.lost();
+  const RowSum change = counts_.on_lookup_finished(lookup.memtable, lookup.before);
+  if (lookup.failed) counts_.invalidate_count();
   if (!knew_tables && counts_.tables()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
   // If this lookup failed or was ignored, the waiters' sums are wrong, and they must count again.
@@ -284,9 +284,10 @@ void TabletCensus::request_scan() {
     };
   };
   if (uncounted_.empty()) {
-    if (!std::exchange(awaits_turn_, true)) turns.ask(reads_.table_bytes(), calling(&TabletCensus::begin_queued_scan));
+    if (!std::exchange(awaits_turn_, true))
+      turns.enqueue_scan(reads_.table_bytes(), calling(&TabletCensus::begin_queued_scan));
   } else if (!std::exchange(awaits_urgent_scan_, true)) {
-    turns.ask_urgently(calling(&TabletCensus::begin_urgent_scan));
+    turns.enqueue_urgent_scan(calling(&TabletCensus::begin_urgent_scan));
   }
 }
 
@@ -295,7 +296,7 @@ bool TabletCensus::begin_urgent_scan() {
   awaits_urgent_scan_ = false;
   if (const auto error = reads_.unfit()) end(*error);
   if (scanning_ || uncounted_.empty()) return false;
-  scan(reads_.store().census().scan_turns().take_at_once(), true);
+  scan(reads_.store().census().scan_turns().try_take_idle_turn(), true);
   return true;
 }
 
@@ -361,12 +362,12 @@ void TabletCensus::on_scan_done(RowScan& scan) {
   if (scan.pass) {
     const size_t before = due_.bytes();
     scan.pass->end_leg(due_, scan.read_bytes());
-    due_shares_->grew(due_, before);
+    due_shares_->on_index_grown(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
     if (pass_) counts_.count_failed();  // A partial scan gives no row count.
   }
   const bool has_counted = counts_.counting();
-  if (has_counted) counts_.counted(scan.sum);
+  if (has_counted) counts_.on_count_done(scan.sum);
   // Heavy writes can invalidate every scan. Its sum was correct at its start, so it still answers callers from before
   // then.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {

@@ -82,7 +82,7 @@ class TabletCensus {
   };
   void index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
   void queue_lookup(std::string_view key);
-  void weigh_prefix(Memtable& table, std::string_view prefix);
+  void account_prefix_deletion(Memtable& table, std::string_view prefix);
   bool awaits_lookup() const { return !first_.empty() || !prefixes_.empty(); }
   void abandon_lookups();
   void start_lookup(JobPriority priority);

@@ -33,7 +33,7 @@ PacedSlice SampleJob::step() {
     return {};
   }
   const Run& run = version_->runs[run_];
-  auto read = draw(run, table_);
+  auto read = sample_table(run, table_);
   if (!read) {
     error = std::move(read).error();
     return {};
@@ -45,7 +45,7 @@ PacedSlice SampleJob::step() {
   return {true, *read};
 }
 
-Result<uint64_t> SampleJob::draw(const Run& run, size_t index) {
+Result<uint64_t> SampleJob::sample_table(const Run& run, size_t index) {
   CAIRN_ASSERT_MSG(index < run.tables.size() && index < run.infos.size(), "a run has a table, and an info for each");
   const Sstable& table = *run.tables[index];
   const SstableInfo& info = run.infos[index];

@@ -35,7 +35,7 @@ class SampleJob {
   std::optional<Error> error;
 
  private:
-  Result<uint64_t> draw(const Run& run, size_t index);  // returns the bytes that it has read
+  Result<uint64_t> sample_table(const Run& run, size_t index);  // returns the bytes that it has read
 
   std::shared_ptr<const Version> version_;
   size_t run_ = 0, table_ = 0;

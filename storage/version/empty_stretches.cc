@@ -14,10 +14,10 @@ constexpr size_t kFoundMax = 256;  // Limits the stretches that one scan records
 constexpr uint64_t kUnusedWritesMin = 1U << 16;
 constexpr uint64_t kWritesPerRow = 4;
 
-void assign_behind(std::string& end, std::string_view key) { end.assign(key).push_back('\0'); }
+void assign_successor_key(std::string& end, std::string_view key) { end.assign(key).push_back('\0'); }
 }  // namespace
 
-std::optional<Stretch> EmptyStretches::ahead(std::string_view key, bool back) const {
+std::optional<Stretch> EmptyStretches::find_at_or_next(std::string_view key, bool back) const {
   auto at = by_begin_.upper_bound(key);
   if (at != by_begin_.begin() && (back || key < std::prev(at)->second.end)) {
     --at;
@@ -62,7 +62,7 @@ void EmptyStretches::split_at(std::string_view key) {
   std::string begin = at->first, behind;
   Entry upper = at->second;
   erase(at);
-  assign_behind(behind, key);
+  assign_successor_key(behind, key);
   if (begin < key) insert(std::move(begin), {std::string(key), upper.used});
   if (behind < upper.end) insert(std::move(behind), std::move(upper));
   if (bytes_ > kBytesMax) shrink();
@@ -120,14 +120,14 @@ const Stretch* StretchFinder::visit_key(std::string_view key, bool deleted) {
 
 const Stretch* StretchFinder::known_at(std::string_view key) {
   if (!std::exchange(looked_ahead_, true) || (ahead_ && (back_ ? key < ahead_->begin : key >= ahead_->end)))
-    ahead_ = known_.ahead(key, back_);
+    ahead_ = known_.find_at_or_next(key, back_);
   return ahead_ && key >= ahead_->begin && key < ahead_->end ? &*ahead_ : nullptr;
 }
 
 void StretchFinder::extend(std::string_view key) {
   const bool first = present_.rows++ == 0;
   if (first || back_) present_.begin = key;
-  if (first || !back_) assign_behind(present_.end, key);
+  if (first || !back_) assign_successor_key(present_.end, key);
 }
 
 void StretchFinder::close() {

@@ -27,7 +27,7 @@ class EmptyStretches {
   bool empty() const { return by_begin_.empty(); }
   size_t bytes() const { return bytes_; }
   // Returns the stretch that contains the key, or else the next one in scan direction.
-  std::optional<Stretch> ahead(std::string_view key, bool back) const;
+  std::optional<Stretch> find_at_or_next(std::string_view key, bool back) const;
   void copy_under(std::string_view prefix, EmptyStretches& to) const;
 
   void add(Stretch stretch);

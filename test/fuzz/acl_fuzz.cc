@@ -13,7 +13,7 @@ namespace {
 using fuzz::check;
 
 std::string verdict(const User& user, Argv command) {
-  const auto denial = command.empty() ? std::nullopt : authorize(user.selectors, look_up(command), AccessContext(1));
+  const auto denial = command.empty() ? std::nullopt : find_denial(user.selectors, look_up(command), AccessContext(1));
   return denial ? denial->dry_run_reply() : "";
 }
 

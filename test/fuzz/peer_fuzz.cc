@@ -41,7 +41,7 @@ void merge_with_others(std::string_view row) {
   const auto state = decode_row(row);
   if (!state) return;
   check(decode_row(encode_row(*state)) == state, "versioned row");
-  check(!merge_rows(replaced_row({1, 1}, "text"), row).malformed, "merged row");
+  check(!merge_rows(encode_simple_string_row({1, 1}, "text"), row).malformed, "merged row");
 }
 
 void decode_all(std::string_view payload) {

@@ -20,12 +20,12 @@ struct Collector final : transfer::Sink {
     const auto restores = [](std::string_view bytes, uint16_t version) {
       return rdb::read_value(bytes, version, [](size_t) { return true; }).has_value();
     };
-    check(piece.last || piece.through() > piece.before, "an empty piece");
+    check(piece.last || piece.elements_so_far() > piece.before, "an empty piece");
     const ValueType type = piece.value.type;
     check(piece.whole.empty() || type == ValueType::kSeries || restores(piece.whole, piece.version),
           "RESTORE refuses a small key");
     if (type == ValueType::kBloom) {
-      const std::string addition = rdb::addition_payload(piece.value);
+      const std::string addition = rdb::append_blocks_payload(piece.value);
       check(restores(rdb::check_footer(addition)->body.substr(1), 9), "RESTORE refuses blocks of a filter");
     }
     for (Decoder in(piece.value.series.blocks); !in.at_end();) {
@@ -41,7 +41,8 @@ struct Collector final : transfer::Sink {
       key_seen += type == ValueType::kJson ? item : fmt::format("{}:{}", item.size(), item);
     if (!piece.last) return {};
     check(type != ValueType::kJson || json::parse_text(key_seen).has_value(), "the parts of a document are no JSON");
-    seen += fmt::format("{} has {} {}\n", piece.key.text(), type == ValueType::kJson ? 1 : piece.through(), key_seen);
+    seen += fmt::format("{} has {} {}\n", piece.key.text(), type == ValueType::kJson ? 1 : piece.elements_so_far(),
+                        key_seen);
     return {};
   }
   Result<void> take_command(const transfer::Command& command) override {

@@ -160,7 +160,7 @@ class FeedWorkload final : public ProtocolWorkload {
     const auto has_begun = [&] {
       const server::Directory& directory = machine.node()->directory();
       const uint64_t id = server::Feed::decode(directory.feed(keyspace_)).id;
-      return id != 0 && server::is_everywhere(directory, keyspace_, id);
+      return id != 0 && server::all_ranges_use_feed(directory, keyspace_, id);
     };
     if (!stage_.run_until(stage_.world.now() + 30 * kSecond, has_begun))
       problems_.emplace_back("the feed does not begin");
@@ -402,7 +402,7 @@ class FeedWorkload final : public ProtocolWorkload {
     bool are_empty = true;
     for_each_leader([&](server::Replica& replica) {
       const server::FeedQueue* queue = replica.backlog().feed;
-      are_empty = are_empty && queue != nullptr && queue->is_current() && queue->facts().lag_ms == 0 &&
+      are_empty = are_empty && queue != nullptr && queue->has_current_settings() && queue->facts().lag_ms == 0 &&
                   queue->facts().bytes == 0;
     });
     return are_empty;

@@ -20,7 +20,7 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
     audience_.set(self(), topic, name, listeners);
   }
   void tell(NodeId, const server::Notice&) override {}
-  void when_heard(Task done) override { done(); }
+  void await_peer_acks(Task done) override { done(); }
   void ask_about_clients(std::string /*words*/, Duration /*limit*/,
                          std::function<void(server::PeerAnswers)> done) override {
     done({});
@@ -42,7 +42,7 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
     next ? reply.ok() : reply.error(next.error().message);
     done(text);
   }
-  void learn_keyspaces(server::ReplyDone done) override { done("+OK\r\n"); }
+  void refresh_keyspaces(server::ReplyDone done) override { done("+OK\r\n"); }
   void fill_vacancy(uint32_t, server::ReplyDone done) override { done("-ERR this node has no cluster\r\n"); }
 
  private:

@@ -107,10 +107,10 @@ class LeadershipWatch : public std::enable_shared_from_this<LeadershipWatch> {
 // If this node's replica of the system range lags, a request can be granted before the node knows the id of the
 // resulting move, split or merge. The caller then gets a local job, into which this function copies the state of the
 // real one.
-void mirror_order(const AdminSources& s, const std::string& id, uint64_t orders_seen, Instant deadline) {
+void track_range_change_job(const AdminSources& s, const std::string& id, uint64_t orders_seen, Instant deadline) {
   Job* job = s.jobs->running(id);
   if (job == nullptr) return;
-  if (const std::optional<Job> order = s.node->job_history().granted(job->text, orders_seen)) {
+  if (const std::optional<Job> order = s.node->job_history().find_by_effect(job->text, orders_seen)) {
     job->range = order->range;
     job->serial = order->serial;
     if (order->has_ended()) return s.jobs->end(id, order->state, order->reason);
@@ -118,12 +118,12 @@ void mirror_order(const AdminSources& s, const std::string& id, uint64_t orders_
     return s.jobs->end(id, Job::State::kFailed,
                        "this node has lost track of the order, which may have been carried out");
   }
-  s.range_executor->run_after(10 * kGrantedJobPause,
-                              [&s, id, orders_seen, deadline] { mirror_order(s, id, orders_seen, deadline); });
+  s.range_executor->run_after(
+      10 * kGrantedJobPause, [&s, id, orders_seen, deadline] { track_range_change_job(s, id, orders_seen, deadline); });
 }
 
-std::string job_of_grant(const AdminSources& s, const Request& request, const std::string& effect,
-                         uint64_t orders_seen) {
+std::string job_id_for_accepted_request(const AdminSources& s, const Request& request, const std::string& effect,
+                                        uint64_t orders_seen) {
   using Kind = Request::Kind;
   if (request.kind == Kind::kDecommission) return decommission_id(request.node);
   Job job{.id = {}, .text = effect, .range = request.range, .node = request.node};
@@ -137,10 +137,10 @@ std::string job_of_grant(const AdminSources& s, const Request& request, const st
     std::make_shared<LeadershipWatch>(s, request, id)->ask();
     return id;
   }
-  if (const std::optional<Job> order = s.node->job_history().granted(effect, orders_seen)) return order->id;
+  if (const std::optional<Job> order = s.node->job_history().find_by_effect(effect, orders_seen)) return order->id;
   if (request.kind != Kind::kMove) job.kind = request.kind == Kind::kSplit ? Job::Kind::kSplit : Job::Kind::kMerge;
   std::string id = s.jobs->begin(std::move(job));
-  mirror_order(s, id, orders_seen, s.node->now() + kGrantedJobLimit);
+  track_range_change_job(s, id, orders_seen, s.node->now() + kGrantedJobLimit);
   return id;
 }
 
@@ -157,7 +157,8 @@ void request_as_job(const AdminSources& sources, const Request& request, bool dr
         // Add the node's name and address, because operators easily confuse node numbers.
         if (request.range == RangeId{}) effect += "; " + node_identity_text(s.node->directory(), request.node);
         const nlohmann::json body = {{"dry_run", dry_run}, {"effect", effect}};
-        done(dry_run ? json_reply(body) : accepted_reply(body, job_of_grant(s, request, effect, orders_seen)));
+        done(dry_run ? json_reply(body)
+                     : accepted_reply(body, job_id_for_accepted_request(s, request, effect, orders_seen)));
       });
 }
 

@@ -216,7 +216,7 @@ void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& d
     return s.forward(*owner, request_for_other_node(call, fmt::format("dry_run={}", dry_run)), done);
   }
   if (job->kind == Job::Kind::kScrub && !job->has_ended()) return cancel_scrub_job(s, *job, dry_run, done);
-  const Result<Request> request = cancellation(*job);
+  const Result<Request> request = cancellation_request_for(*job);
   if (request && request->kind != Request::Kind::kDropIndex) return request_as_job(s, *request, dry_run, done);
   s.node->cancel(*job, dry_run,
                  [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });

@@ -68,7 +68,7 @@ bool is_application_stream(std::string_view first_and_last) {
 }
 
 // `done` gets what is lost if a feed takes over this stream, or nothing. A feed leaves a key of another type alone.
-void find_loss_of_takeover(NodeAdmin& node, const Feed& feed, const std::function<void(std::string)>& done) {
+void describe_stream_takeover_loss(NodeAdmin& node, const Feed& feed, const std::function<void(std::string)>& done) {
   constexpr size_t kReplyBytesMax = 64U << 10U;
   const std::string stream(feed.stream);
   const std::string effect = fmt::format("the feed deletes the entries of {} that are older than {}",
@@ -83,7 +83,7 @@ void find_loss_of_takeover(NodeAdmin& node, const Feed& feed, const std::functio
       judge);
 }
 
-void add_loss(json& granted, const std::string& loss) {
+void append_data_loss_warning(json& granted, const std::string& loss) {
   const json before = granted.value("loss", json());
   granted["loss"] = loss.empty() ? before : json(before.is_null() ? loss : before.get<std::string>() + "; " + loss);
 }
@@ -124,18 +124,18 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
     if (rest.status != 200) return done(std::move(rest));
     if (dry_run) {
       json granted = json::parse(change_rest ? rest.body : grant_of("+" + effect + "\r\n", "/v1/keyspaces").body);
-      add_loss(granted, drops ? "the changes that wait for the stream are dropped" : "");
+      append_data_loss_warning(granted, drops ? "the changes that wait for the stream are dropped" : "");
       const Feed feed = Feed::decode(request.text);
       if (!has_other_stream || feed.stream.empty()) return done(json_reply(granted));
-      return find_loss_of_takeover(node, feed, [granted, done](const std::string& loss) mutable {
-        add_loss(granted, loss);
+      return describe_stream_takeover_loss(node, feed, [granted, done](const std::string& loss) mutable {
+        append_data_loss_warning(granted, loss);
         done(json_reply(granted));
       });
     }
     if (!sends) return done(answer());
     node.request(request, false, [=, &node](const std::string& reply) {
       if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
-      node.await_rules([=, &node] {
+      node.await_prefix_rules([=, &node] {
         done(ranges_enforce_rules(node.directory(), keyspace)
                  ? answer()
                  : refusal_of("-it is granted, but some ranges of the keyspace do not follow it yet", "/v1/jobs"));

@@ -121,7 +121,7 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
   });
 }
 
-void list_stored(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
+void list_stored_backups(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string store = text_or_none(*call, "store");
   if (auto unknown = unknown_store(s, store)) return done(std::move(*unknown));
   const RestoreSources sources =
@@ -158,7 +158,7 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
   if (const auto mistake = mistake_in(order, call)) return done(mistake->reply());
   if (auto unknown = unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
-    if (const auto refused = refuse_without_token(s, call)) return done(refused->reply());
+    if (const auto refused = problem_if_token_required(s, call)) return done(refused->reply());
     if (!may_read_all_keys(s, call))
       return done(
           Problem{.status = 403, .detail = "a restore needs admin.token, or an admin with the right to all keys"}
@@ -221,18 +221,19 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
                      }});
   };
   using Kind = BackupOrder::Kind;
-  table.push_back({.method = "GET",
-                   .path = "/v1/backups",
-                   .id = "listBackups",
-                   .summary = "The backups in a store",
-                   .access = Access::kViewer,
-                   .parameters = {store},
-                   .body = {},
-                   .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Backup"}})",
-                                "The newest first"},
-                               unknown,
-                               refused},
-                   .run = [&s](const CallPointer& call, const AdminDone& done) { list_stored(s, call, done); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/backups",
+       .id = "listBackups",
+       .summary = "The backups in a store",
+       .access = Access::kViewer,
+       .parameters = {store},
+       .body = {},
+       .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Backup"}})",
+                    "The newest first"},
+                   unknown,
+                   refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { list_stored_backups(s, call, done); }});
   add_job("POST", "/v1/backups", "createBackup", "Backs up a consistent snapshot of the cluster", Access::kOperator,
           Kind::kCreate, {store});
   add_job("DELETE", "/v1/backups/{id}", "deleteBackup", "Deletes a backup, and the chunks that no other backup uses",

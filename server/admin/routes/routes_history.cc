@@ -58,7 +58,7 @@ void answer_history(const AdminSources& s, const MemberStatusHistory& history, c
   const std::string_view name = call.text("span") != nullptr ? std::string_view(*call.text("span")) : "1h";
   const auto span = static_cast<size_t>(std::ranges::find(spans, name, &ClusterHistory::Span::name) - spans.begin());
   const bool with_nodes = call.text("nodes") != nullptr && *call.text("nodes") == "true";
-  s.admin_executor->post([copy = history.copy_of_load(span), span, with_nodes, done] {
+  s.admin_executor->post([copy = history.load_history_snapshot(span), span, with_nodes, done] {
     done(json_reply(history_json(copy, ClusterHistory::kSpans.at(span), with_nodes)));
   });
 }

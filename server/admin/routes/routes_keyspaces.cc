@@ -40,7 +40,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
   const Replication& replication = facts.chosen.replication;
   const AckGate gate = replication.gate.value_or(AckGate());
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
-  const Duration limit = gate.limit(gate.mode);
+  const Duration limit = gate.ack_timeout(gate.mode);
   json compaction = {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}};
   if (facts.window_ms != 0) compaction["window"] = long_duration_text(facts.window_ms);
   const uint64_t retention_ms = facts.chosen.retention_ms;
@@ -172,7 +172,7 @@ void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
 }
 
 // What the change of a keyspace destroys or puts at risk, as a sentence. Null: nothing.
-json loss_of_change(const Directory& directory, KeyspaceId id, const json& body) {
+json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json& body) {
   const KeyspaceRecord& before = directory.keyspace(id);
   KeyspaceRecord after = before;
   read_keyspace_settings(body, after);
@@ -266,7 +266,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     if (std::exchange(over_, true)) return;
     s_.node->request(request_, dry_run_, [self = shared_from_this()](const std::string& reply) {
       if (self->dry_run_ || !reply.starts_with('+')) return self->done_(grant_of(reply, "/v1/keyspaces"));
-      self->s_.node->await_rules([self] { self->answer(); });
+      self->s_.node->await_prefix_rules([self] { self->answer(); });
     });
   }
 
@@ -307,7 +307,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
 }
 
 // The record of `default` is written directly, without a Request to the planner, as the oldest builds do too.
-void change_default(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
+void change_default_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
     if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
@@ -368,8 +368,8 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
     return change_feed(
         s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
   }
-  if (dry_run) done = with_loss_field(loss_of_change(s.node->directory(), *id, body), done);
-  if (is_default(*id)) return change_default(s, body, dry_run, done);
+  if (dry_run) done = with_loss_field(data_loss_warning_for(s.node->directory(), *id, body), done);
+  if (is_default(*id)) return change_default_keyspace(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
   read_keyspace_settings(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
@@ -452,7 +452,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
 void delete_keyspace(const AdminSources& s, const std::string& name, bool dry_run, const AdminDone& done) {
   if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
   const KeyspaceRecord record{.strategy = {}, .name = name};
-  if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_hold_back()) {
+  if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_require_backup()) {
     if (const auto full = s.jobs->refusal()) return done(full->reply());
     return std::make_shared<GuardedDeletion>(s, record, done)->start();
   }

@@ -31,7 +31,7 @@ AdminReply refusal_of_edit(const Error& error) {
 
 // An unauthenticated API request must not have more rights than an unauthenticated Redis client.
 std::optional<Problem> refuse_unauthenticated(const AdminSources& s, const RouteCall& call) {
-  if (auto refused = refuse_without_token(s, call)) return refused;
+  if (auto refused = problem_if_token_required(s, call)) return refused;
   if (call.request.caller.proof != Caller::Proof::kNone || s.node->users().table()->default_user()->unrestricted())
     return std::nullopt;
   return Problem{.status = 403,
@@ -195,7 +195,7 @@ std::expected<std::string, Problem> token_owner(const AdminSources& s, const Rou
     return std::unexpected(Problem{.status = 400, .detail = "name the user of the token", .field = "user"});
   if (named.empty()) return caller.user->name;
   if (caller.role == Access::kAdmin || named == caller.user->name) return named;
-  note_refusal(s, call.request, name_of(caller), "role", "tokens of " + named);
+  record_denied_request(s, call.request, name_of(caller), "role", "tokens of " + named);
   return std::unexpected(Problem{.status = 403, .detail = "the tokens of another user need the role admin"});
 }
 

@@ -37,7 +37,7 @@ CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId s
   if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
     return [self, error, news = backup_task.news.edit()](BackupCatalog& catalog) {
       news(catalog);
-      if (catalog.job) catalog.job->drop(self, error.message);
+      if (catalog.job) catalog.job->reassign_ranges_of_node(self, error.message);
     };
   }
   if (job.order.kind == Kind::kRestore)
@@ -193,11 +193,11 @@ void BackupService::coordinate_job() {
   if (writing_) return;
   if (!catalog_.job) {
     silent_since_.clear();
-    if (catalog_.due(node_.clock.wall_ms()) == nullptr) return;
+    if (catalog_.most_overdue_store(node_.clock.wall_ms()) == nullptr) return;
     writing_ = true;
     const auto edit = [this](BackupCatalog& catalog) {
       const uint64_t now_ms = node_.clock.wall_ms();
-      const std::string* store = catalog.due(now_ms);
+      const std::string* store = catalog.most_overdue_store(now_ms);
       if (store == nullptr) return Result<void>();
       const bool skips_census = node_.admin.level() >= kKeptBackupsLevel && catalog.may_skip_census(*store, now_ms);
       return catalog.begin({.store = *store, .skips_census = skips_census}, now_ms);
@@ -211,8 +211,8 @@ void BackupService::coordinate_job() {
     if (share.done || share.ranges.empty() || std::ranges::any_of(peers, answers)) continue;
     silent[share.node] = silent_since_.try_emplace(share.node, now).first->second;
     if (!catalog_.job->is_shared() || now < silent[share.node] + kLostAfter) continue;
-    return write(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->drop(node, fmt::format("node {} does not answer", node.value));
+    return commit_job_edit(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->reassign_ranges_of_node(node, fmt::format("node {} does not answer", node.value));
     });
   }
   silent_since_ = std::move(silent);
@@ -222,16 +222,17 @@ void BackupService::coordinate_job() {
 void BackupService::advance_local_task() {
   if (backup_task_ == nullptr) {
     if (writing_ || !catalog_.job || node_.shared.currency() != ClusterWideValues::Currency::kCurrent) return;
-    if (!catalog_.job->is_shared()) return node_.leads() ? start(0) : void();
+    if (!catalog_.job->is_shared()) return node_.leads() ? start_local_task(0) : void();
     const auto& shares = catalog_.job->shares;
     const auto mine = std::ranges::find_if(shares, [&](const BackupJob::Share& share) {
       return share.node == node_.admin.identity().node && !share.done && !share.ranges.empty();
     });
-    return mine != shares.end() ? start(static_cast<size_t>(mine - shares.begin())) : void();
+    return mine != shares.end() ? start_local_task(static_cast<size_t>(mine - shares.begin())) : void();
   }
   BackupTask& backup_task = *backup_task_;
   const Instant now = node_.clock.now();
-  if (!catalog_.waits_for(backup_task.job, backup_task.share) || !(backup_task.job.is_shared() || node_.leads()))
+  if (!catalog_.job_still_awaits_step(backup_task.job, backup_task.share) ||
+      !(backup_task.job.is_shared() || node_.leads()))
     backup_task.called_off = true;
   if (!backup_task.called_off && node_.shared.currency() == ClusterWideValues::Currency::kCurrent)
     backup_task.lease_end = now + kBackupTaskLease;
@@ -241,19 +242,19 @@ void BackupService::advance_local_task() {
     outcome_ = nullptr;
     advance_local_task();
   } else if (outcome_) {
-    write(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
+    commit_job_edit(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
   } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
     told_at_ = now;
-    write(backup_task.job, backup_task.share,
-          [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
-           news = backup_task.news.edit()](BackupCatalog& catalog) {
-            news(catalog);
-            if (catalog.job) catalog.job->tell(share, moved, bytes);
-          });
+    commit_job_edit(backup_task.job, backup_task.share,
+                    [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
+                     news = backup_task.news.edit()](BackupCatalog& catalog) {
+                      news(catalog);
+                      if (catalog.job) catalog.job->record_progress(share, moved, bytes);
+                    });
   }
 }
 
-void BackupService::start(size_t share) {
+void BackupService::start_local_task(size_t share) {
   if (!catalog_.job) return;
   const auto store = find_store(node_.settings, catalog_.job->order.store);
   backup_task_ = std::make_unique<BackupTask>(
@@ -273,11 +274,11 @@ void BackupService::start(size_t share) {
   });
 }
 
-void BackupService::write(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit,
-                          std::function<void()> written) {
+void BackupService::commit_job_edit(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit,
+                                    std::function<void()> written) {
   writing_ = true;
   const auto checked = [at, share, edit = std::move(edit)](BackupCatalog& catalog) {
-    if (catalog.waits_for(at, share)) edit(catalog);
+    if (catalog.job_still_awaits_step(at, share)) edit(catalog);
     return Result<void>();
   };
   change(checked, [this, written = std::move(written)](const Result<void>& done) {

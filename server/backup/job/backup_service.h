@@ -45,8 +45,8 @@ class BackupService final : public SaveCommands {
   void poll_job();
   void coordinate_job();
   void advance_local_task();
-  void start(size_t share);
-  void write(
+  void start_local_task(size_t share);
+  void commit_job_edit(
       const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written = [] {});
 
   const NodeParts node_;

@@ -81,7 +81,8 @@ struct BackupTask {
   // Waits while the task has no lease. Fails once the task is cancelled.
   Result<void> go_on() const {
     constexpr uint64_t kLookMs = 5;
-    while (!called_off && node.clock.now() >= lease_end) (void)rest(kLookMs, [] { return Result<void>(); });
+    while (!called_off && node.clock.now() >= lease_end)
+      (void)sleep_unless_cancelled(kLookMs, [] { return Result<void>(); });
     return called_off ? Error{ErrorCode::kInUse, "it was called off"} : Result<void>();
   }
 

@@ -21,7 +21,7 @@ Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
   // SELECT is not pipelined, because after a failure the next writes would go to the wrong database.
   if (std::exchange(database_, database) != database) {
     CAIRN_TRY(const std::string reply, call(database, {"SELECT", std::to_string(database)}));
-    CAIRN_TRY_VOID(transfer::leaves_of(reply));
+    CAIRN_TRY_VOID(transfer::flatten_reply(reply));
   }
   if (next_.bytes >= kOwnBatchBytes) {
     CAIRN_TRY_VOID(finish());
@@ -52,7 +52,7 @@ void RestoreClient::start(Batch batch) {
     // Take the permission and the fencing token from one read of the catalog. A stale permission then has a stale
     // token, which the ranges reject.
     const BackupCatalog catalog = node.catalog();
-    if (!catalog.job || !catalog.waits_for(*job, share))
+    if (!catalog.job || !catalog.job_still_awaits_step(*job, share))
       return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
     if (const RestoreFence fence = catalog.job->fence(); !fence.databases.empty())
       input.import = import_number(fence.import);
@@ -71,7 +71,7 @@ Result<void> RestoreClient::finish() {
     Batch again;
     for (transfer::Request& request : running_.requests) {
       std::string_view reply;
-      take_verdict(replies, request.commands, reply);
+      take_first_error_or_last_reply(replies, request.commands, reply);
       // Retry on a full disk. The space was checked beforehand, so compactions should free enough.
       if (request.must_repeat(reply) || reply.starts_with("-MISCONF")) {
         again.requests.push_back(std::move(request));
@@ -81,8 +81,9 @@ Result<void> RestoreClient::finish() {
         if (request.done) CAIRN_TRY_VOID(request.done(reply, request.repeated));
       }
     }
-    if (waited > patience_) return transfer::leaves_of(trouble).error();
-    CAIRN_TRY_VOID(rest(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
+    if (waited > patience_) return transfer::flatten_reply(trouble).error();
+    CAIRN_TRY_VOID(
+        sleep_unless_cancelled(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
     waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
     start(std::move(again));
   }

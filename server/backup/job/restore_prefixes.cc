@@ -22,14 +22,14 @@ Result<void> delete_keys_with_prefix(transfer::Target& target, uint64_t database
   std::string cursor = "0";
   do {
     CAIRN_TRY(const std::string page, target.call(database, {"SCAN", cursor, "MATCH", pattern, "COUNT", "10000"}));
-    CAIRN_TRY(const std::vector<std::string> words, transfer::leaves_of(page));
+    CAIRN_TRY(const std::vector<std::string> words, transfer::flatten_reply(page));
     if (words.empty()) return Error{ErrorCode::kUnsupported, "the answer to SCAN has no cursor"};
     cursor = words.front();
     for (const std::string& key : std::span(words).subspan(1)) {
       transfer::Request deletion;
       deletion.add({"DEL", key});
       deletion.done = [](std::string_view reply, bool /*repeated*/) -> Result<void> {
-        CAIRN_TRY_VOID(transfer::leaves_of(reply));
+        CAIRN_TRY_VOID(transfer::flatten_reply(reply));
         return {};
       };
       CAIRN_TRY_VOID(target.send(database, std::move(deletion)));

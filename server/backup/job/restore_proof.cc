@@ -23,7 +23,7 @@ void exclude_expiring_keys(Census& census, const CutPart& part, const Directory&
   }
 }
 
-Result<Proof> compare_with_cut(const BackupTask& backup_task, uint64_t now_ms) {
+Result<Proof> compare_restored_with_snapshot(const BackupTask& backup_task, uint64_t now_ms) {
   const BackupJob::Restored& restored = backup_task.job.restored;
   CAIRN_TRY(Cut cut,
             backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); }));
@@ -53,15 +53,15 @@ Result<Proof> compare_with_cut(const BackupTask& backup_task, uint64_t now_ms) {
 
 }  // namespace
 
-Result<void> prove_restore(const BackupTask& backup_task, uint64_t now_ms) {
+Result<void> verify_restored_keys(const BackupTask& backup_task, uint64_t now_ms) {
   constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
   for (uint64_t failures = 0, healing_tries = 0;;) {
-    const Result<Proof> proof = compare_with_cut(backup_task, now_ms);
+    const Result<Proof> proof = compare_restored_with_snapshot(backup_task, now_ms);
     if (proof && proof->difference.empty()) return {};
     if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
       return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};
     if (!proof && ++failures == kFailuresMax) return with_context(proof.error(), "the keys cannot be counted");
-    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return backup_task.go_on(); }));
+    CAIRN_TRY_VOID(sleep_unless_cancelled(kPauseMs, [&] { return backup_task.go_on(); }));
   }
 }
 

@@ -11,7 +11,7 @@ namespace cairn::server::backup {
 namespace {
 
 // Returns the bytes that this node has for the load, with those of the tables that the restore replaces.
-Result<uint64_t> room_for_load(const BackupTask& backup_task, const RestoreLoad& load) {
+Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const RestoreLoad& load) {
   CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task.data_dir));
   return backup_task.on_loop<uint64_t>([free, load](const NodeParts& node, auto done) {
     const uint64_t room_for_rows = node.admin.disk_facts().room_bytes;
@@ -28,12 +28,12 @@ Result<uint64_t> room_for_load(const BackupTask& backup_task, const RestoreLoad&
 
 }  // namespace
 
-Result<void> check_room_for_restore(BackupTask& backup_task, const RestoreLoad& load) {
+Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& load) {
   // The files of emptied keyspaces leave the disk only after a while.
   constexpr uint64_t kLookMs = 250, kLooksMax = 60;
   const uint64_t needed = load.row_bytes + load.download_bytes;
   for (uint64_t looks = 1;; ++looks) {
-    CAIRN_TRY(const uint64_t room, room_for_load(backup_task, load));
+    CAIRN_TRY(const uint64_t room, free_bytes_for_restore(backup_task, load));
     if (needed <= room) return {};
     const std::string shortage = fmt::format("not enough free space: it needs {} bytes, and has {}", needed, room);
     if (!backup_task.job.restored.admitted) {
@@ -42,7 +42,7 @@ Result<void> check_room_for_restore(BackupTask& backup_task, const RestoreLoad& 
                                             "majority, you may stop it until the restore has ended"};
     }
     if (looks == kLooksMax) return Error{ErrorCode::kUnavailable, shortage};
-    CAIRN_TRY_VOID(rest(kLookMs, [&] { return backup_task.go_on(); }));
+    CAIRN_TRY_VOID(sleep_unless_cancelled(kLookMs, [&] { return backup_task.go_on(); }));
   }
 }
 

@@ -36,13 +36,15 @@ namespace {
 constexpr uint64_t kGrantLookMs = 100, kGrantTries = 300;
 
 template <class... Args>
-Error objection(fmt::format_string<Args...> format, Args&&... args) {
+Error restore_refusal(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
 // Keeps a leader that was paused from changing the system range after its job has ended. Requires: the directory is
 // current.
-bool is_current_job(const NodeParts& node, const BackupJob& job) { return node.catalog().waits_for(job, std::nullopt); }
+bool is_current_job(const NodeParts& node, const BackupJob& job) {
+  return node.catalog().job_still_awaits_step(job, std::nullopt);
+}
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
 
 // Explains why an object of the backup `id` is missing. If the store lists other backups but not this one, it was
@@ -50,8 +52,9 @@ constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether
 Error why_not_found(const Store& store, const std::string& id, Error not_found) {
   const Result<Listing> backups = store.objects().list("backups");
   if (!backups || backups->empty() || backups->contains(id)) return not_found;
-  return objection("backup {} was deleted from the store {} meanwhile, perhaps by the schedule of another cluster", id,
-                   store.name());
+  return restore_refusal(
+      "backup {} was deleted from the store {} meanwhile, perhaps by the schedule of another cluster", id,
+      store.name());
 }
 
 class Restoration {
@@ -93,7 +96,7 @@ class Restoration {
       // The store is reachable, but may have just recovered. Try once more before declaring the chunk missing.
       chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
-      store_.note_damage(name);
+      store_.mark_as_corrupt(name);
       return Error{ErrorCode::kCorruption, fmt::format("chunks/{} is missing", name)};
     });
   }
@@ -104,7 +107,7 @@ class Restoration {
       if (id != kCursorKeyspace && (is_whole_backup() || name == order_.keyspace))
         names_[id] = order_.as.empty() ? name : order_.as;
     }
-    if (names_.empty()) return objection("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
+    if (names_.empty()) return restore_refusal("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
     return {};
   }
 
@@ -140,7 +143,7 @@ class Restoration {
   // its place (its "stand-in").
   Result<KeyspaceId> live_id(KeyspaceId saved) const {
     const auto id = stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
-    if (!id) return objection("the keyspace {} was deleted meanwhile", name_of(saved));
+    if (!id) return restore_refusal("the keyspace {} was deleted meanwhile", name_of(saved));
     return *id;
   }
 
@@ -150,7 +153,7 @@ class Restoration {
   bool is_admitted() const { return backup_task_.job.restored.admitted; }
   uint64_t own_fence() const { return import_number(backup_task_.job.fence().import); }
   std::optional<KeyspaceId> stand_in(KeyspaceId saved) const {
-    return may_remove_conflicts() ? stand_in_for(saved_, saved, live_) : std::nullopt;
+    return may_remove_conflicts() ? auto_created_replacement_of(saved_, saved, live_) : std::nullopt;
   }
 
   // Whether the saved keyspace will replace one that occupies its place. Without --replace, that one must hold nothing
@@ -162,7 +165,7 @@ class Restoration {
     if (fence != (is_admitted() ? own_fence() : 0) || Feed::decode(live_.feed(*id)).is_on()) return false;
     if (order_.replace) return true;
     CAIRN_TRY(const std::string size, client_.call(live_.keyspace(*id).number, {"DBSIZE"}));
-    CAIRN_TRY_VOID(transfer::leaves_of(size));
+    CAIRN_TRY_VOID(transfer::flatten_reply(size));
     return size == ":0\r\n" && live_.indexes(*id).record.indexes.empty();
   }
 
@@ -173,16 +176,16 @@ class Restoration {
 
   Result<void> check_empty(KeyspaceId saved, KeyspaceId live) {
     if (consensus::is_convergent(live) && !consensus::is_convergent(saved))
-      return objection("the keyspace {} of the cluster is eventually consistent, and that of the backup is not",
-                       name_of(saved));
+      return restore_refusal("the keyspace {} of the cluster is eventually consistent, and that of the backup is not",
+                             name_of(saved));
     CAIRN_TRY(const auto databases, databases_of(saved));
     for (const auto& [from, database] : databases) {
       if (replaces(live, database)) continue;
       CAIRN_TRY(const std::string size, client_.call(database, {"DBSIZE"}));
-      CAIRN_TRY_VOID(transfer::leaves_of(size));
+      CAIRN_TRY_VOID(transfer::flatten_reply(size));
       if (size == ":0\r\n") continue;
-      return objection("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
-                       name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
+      return restore_refusal("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
+                             name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
     }
     return {};
   }
@@ -198,24 +201,25 @@ class Restoration {
       wanted.id = present->definition.id;
       wanted.folding = present->definition.folding;
       if (wanted != there)
-        return objection("the keyspace {} has another index {}. Drop it", name_of(saved),
-                         sharding::quoted(wanted.name));
+        return restore_refusal("the keyspace {} has another index {}. Drop it", name_of(saved),
+                               sharding::quoted(wanted.name));
     }
     return {};
   }
 
   Result<void> check_existing(KeyspaceId saved, KeyspaceId live) {
-    if (live == kCursorKeyspace) return objection("SCAN needs the keyspace {}", name_of(saved));
+    if (live == kCursorKeyspace) return restore_refusal("SCAN needs the keyspace {}", name_of(saved));
     if (live_.import_of(live) != 0)
-      return objection("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
+      return restore_refusal("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
     if (order_.replace && live_.level() < kFeedGapsLevel && Feed::decode(live_.feed(live)).is_on())
-      return objection("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that", name_of(saved));
+      return restore_refusal("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that",
+                             name_of(saved));
     // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers
     // as databases.
     const uint32_t number = saved_.keyspace(saved).number;
     if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
-      return objection("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
-                       name_of(saved), live_.keyspace(live).number, number);
+      return restore_refusal("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
+                             name_of(saved), live_.keyspace(live).number, number);
     }
     if (!order_.replace) CAIRN_TRY_VOID(check_indexes(saved, live));
     return check_empty(saved, live);
@@ -272,25 +276,25 @@ class Restoration {
     if (displaces) record.number = 0;
     const Result<void> granted = check_grant({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
     if (granted) return {};
-    return objection("the keyspace {} cannot be made as it was: {}. {}", record.name, granted.error().message,
-                     stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
+    return restore_refusal("the keyspace {} cannot be made as it was: {}. {}", record.name, granted.error().message,
+                           stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
   }
 
   Result<void> check_all() {
     if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
-      return objection("{}",
-                       level_too_low("a backup that may have JSON documents and Bloom filters", kRestoreInPartsLevel));
+      return restore_refusal(
+          "{}", level_too_low("a backup that may have JSON documents and Bloom filters", kRestoreInPartsLevel));
     }
     if (saved_.level() >= kSparseStringsLevel && live_.level() < kSparseStringsLevel) {
-      return objection("{}",
-                       level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
+      return restore_refusal(
+          "{}", level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
     }
     CAIRN_TRY_VOID(manifest_.check_present(store_));
     for (const auto& [id, name] : names_) {
       // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
         if (const std::string why = leader_zones_objection(saved_.keyspace(), live_.level()); !why.empty())
-          return objection("the keyspace default cannot be made as it was: {}", why);
+          return restore_refusal("the keyspace default cannot be made as it was: {}", why);
       }
       const auto live = live_.keyspace_named(name);
       CAIRN_TRY_VOID(live ? check_existing(id, *live) : check_absent(id));
@@ -307,7 +311,7 @@ class Restoration {
     for (const auto& [id, record] : live_.keyspaces()) {
       for (const PrefixRule& rule : record.rules) {
         if (!rule.prefix.starts_with(prefix) || (rule.prefix == prefix && record.name == name_of(saved))) continue;
-        return objection(
+        return restore_refusal(
             "the prefix {} of {} overlaps with the prefix {} of keyspace {}. Restore with --keyspace and --as",
             sharding::quoted(prefix), name_of(saved), sharding::quoted(rule.prefix), record.name);
       }
@@ -380,12 +384,13 @@ class Restoration {
   // rule might affect.
   Result<CatalogEdit> measure() {
     const std::vector<CutPart> parts = begin_own_parts();
-    CAIRN_TRY_VOID(check_room_for_restore(backup_task_, load()));
+    CAIRN_TRY_VOID(check_free_space_for_restore(backup_task_, load()));
     if (is_admitted()) return end_of_share(backup_task_);
     for (const CutPart& part : parts) {
       const KeyspaceId id = part.range.keyspace_id;
       const auto live = live_.keyspace_named(name_of(id));
-      LaterRuleCheck keys(part.range.number, live ? later_rules(saved_, id, live_, *live) : std::vector<LaterRule>());
+      LaterRuleCheck keys(part.range.number,
+                          live ? prefix_rules_added_since_backup(saved_, id, live_, *live) : std::vector<LaterRule>());
       if (!order_.replace && !keys.has_rules()) continue;
       if (const Result<Census> read = reader_.read(part, now_ms(), saved_, keys); !read)
         return with_context(read.error(), "backup " + manifest_.id);
@@ -407,8 +412,8 @@ class Restoration {
       CAIRN_TRY_VOID(look());
       if (shows()) break;
       if ((reply.starts_with('-') && !is_passing(reply)) || tries == kGrantTries)
-        return objection("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
-      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+        return restore_refusal("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
       CAIRN_TRY_VOID(look());
     }
     return {};
@@ -449,7 +454,7 @@ class Restoration {
 
   // Creates the missing prefix rules, up to the first that must wait for the fence because its keyspace is missing or
   // conflicting keys exist. Waiting rules are still checked now, so that they cannot fail after the data is deleted.
-  Result<void> make_rules() {
+  Result<void> create_compaction_rules() {
     bool waits = false;
     for (const auto& [prefix, saved] : missing_rules()) {
       CAIRN_TRY(const KeyspaceId id, live_id(saved));
@@ -478,7 +483,7 @@ class Restoration {
     CAIRN_TRY(const bool displaces, displaces_stand_in(saved));
     if (displaces && !is_admitted()) return {};
     if (is_admitted() && !displaces && stand_in(saved))
-      return objection("a client has just written to database {}. Give --replace", saved_.keyspace(saved).number);
+      return restore_refusal("a client has just written to database {}. Give --replace", saved_.keyspace(saved).number);
     if (displaces) record.number = saved_.keyspace(saved).number;
     const Result<void> made = request_until_visible(
         "the keyspace " + record.name, [&] { return live_.keyspace_named(record.name).has_value(); },
@@ -493,7 +498,7 @@ class Restoration {
   Result<CatalogEdit> make_keyspaces() {
     for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
     if (is_whole_backup()) CAIRN_TRY_VOID(restore_default_settings());
-    CAIRN_TRY_VOID(make_rules());
+    CAIRN_TRY_VOID(create_compaction_rules());
     std::set<uint64_t> fenced;
     bool has_stand_ins = false;
     for (const auto& [id, name] : names_) {
@@ -509,7 +514,7 @@ class Restoration {
                         now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
       if (!catalog.job) return;
       catalog.job->admit_restore({fenced.begin(), fenced.end()});
-      const std::string* flush_store = catalog.flush_store();
+      const std::string* flush_store = catalog.store_for_pre_flush_backup();
       if (catalog.job->must_save_first()) {
         catalog.job->pause_for_backup(flush_store != nullptr ? *flush_store : first, now_ms);
       } else if (has_stand_ins) {
@@ -528,7 +533,7 @@ class Restoration {
         if (!replaces(live, database)) continue;
         CAIRN_TRY(const std::string reply, client_.call(database, {"FLUSHDB"}));
         if (reply.starts_with('-'))
-          return objection("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
+          return restore_refusal("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
       }
     }
     client_.set_consistency(Consistency::kQuorum);
@@ -570,12 +575,12 @@ class Restoration {
 
   // A failed verification ends the job at once, so that a new leader cannot finish it as successful.
   Result<CatalogEdit> prove() {
-    if (const Result<void> proved = prove_restore(backup_task_, now_ms()); !proved) {
+    if (const Result<void> proved = verify_restored_keys(backup_task_, now_ms()); !proved) {
       CAIRN_TRY_VOID(backup_task_.go_on());
       return finish({proved.error().message});
     }
     return CatalogEdit([](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->end_proof();
+      if (catalog.job) catalog.job->end_verification();
     });
   }
 
@@ -587,11 +592,11 @@ class Restoration {
         what, [&] { return found() != nullptr; },
         asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = definition.encode()})));
     while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
-      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
       CAIRN_TRY_VOID(look());
     }
     if (found() == nullptr || found()->failure.empty()) return {};
-    return objection("{} has failed, because {}", what, found()->failure);
+    return restore_refusal("{} has failed, because {}", what, found()->failure);
   }
 
   // The backup may hold an FT.ALTER that was still being built. If that fails, it is undone here too.
@@ -618,7 +623,8 @@ class Restoration {
       return holder != nullptr && holder->definition.name == index;
     };
     const std::array<std::string_view, 3> words{"FT.ALIASADD", alias, index};
-    return request_until_visible("the alias " + sharding::quoted(alias), is_there, asking(index_change(id, words)));
+    return request_until_visible("the alias " + sharding::quoted(alias), is_there,
+                                 asking(make_index_change_request(id, words)));
   }
 
   const std::string& saved_row(ClusterWideValues::Name name) const {
@@ -631,8 +637,8 @@ class Restoration {
       CAIRN_TRY(const std::string reply,
                 backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
-      if (!is_passing(reply) || tries == kGrantTries) return objection("{}: {}", what, first_line_of(reply));
-      CAIRN_TRY_VOID(rest(kGrantLookMs, store_.go_on()));
+      if (!is_passing(reply) || tries == kGrantTries) return restore_refusal("{}: {}", what, first_line_of(reply));
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
     }
   }
   // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
@@ -653,7 +659,7 @@ class Restoration {
       for (const auto& [name, library] : added.all()) CAIRN_TRY_VOID(libraries.add(library, true));
       std::string next = libraries.encode();
       if (next.size() > FunctionLibraries::kBytesMax)
-        return objection("ERR with those of the cluster they are too large");
+        return restore_refusal("ERR with those of the cluster they are too large");
       return next;
     };
     if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
@@ -744,7 +750,7 @@ class Restoration {
     const std::string text = fmt::format("backup {} is restored: {}, with {} key{}{}", manifest_.id,
                                          fmt::join(names, ", "), keys, keys == 1 ? "" : "s", remarks);
     if (flaws.empty()) return end_of_job(backup_task_, text);
-    return end_of_job(backup_task_, objection("{}. But {}", text, fmt::join(flaws, "; ")));
+    return end_of_job(backup_task_, restore_refusal("{}. But {}", text, fmt::join(flaws, "; ")));
   }
 
   BackupTask& backup_task_;

@@ -9,7 +9,7 @@
 namespace cairn::server::backup {
 namespace {
 
-Result<KeysByDatabase> ask_for_sizes(BackupTask& backup_task, const Cut& cut) {
+Result<KeysByDatabase> fetch_key_counts(BackupTask& backup_task, const Cut& cut) {
   constexpr Duration kPatience = 2 * kSecond;
   KeysByDatabase sizes;
   for (const CutPart& part : std::span(cut.parts).subspan(1)) {
@@ -18,7 +18,7 @@ Result<KeysByDatabase> ask_for_sizes(BackupTask& backup_task, const Cut& cut) {
   RestoreClient client(backup_task, kPatience);
   for (auto& [database, keys] : sizes) {
     CAIRN_TRY(const std::string reply, client.call(database, {"DBSIZE"}));
-    CAIRN_TRY(const std::vector<std::string> words, transfer::leaves_of(reply));
+    CAIRN_TRY(const std::vector<std::string> words, transfer::flatten_reply(reply));
     if (words.size() != 1 || !parse_whole_text(words[0], keys))
       return Error{ErrorCode::kUnsupported, "the answer to DBSIZE is no number"};
   }
@@ -34,25 +34,25 @@ Result<uint64_t> keys_lost_since(const BackupTask& backup_task, const Manifest& 
               }
               done(numbers);
             }));
-  return large_loss(previous.keys(), keys, caches);
+  return keys_lost_in_mass_deletion(previous.keys(), keys, caches);
 }
 
 }  // namespace
 
 // Key counts are read after the snapshot, so a backup never appears to have keys that were deleted before it. If the
 // counts have dropped, only counting the snapshot itself shows whether it is affected.
-RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cut& cut) {
+RetentionNotes initial_retention_notes(BackupTask& backup_task, const Store& store, const Cut& cut) {
   const BackupOrder& order = backup_task.job.order;
   RetentionNotes with_census{.before = order.before};
   if (!order.skips_census) return with_census;
-  const Result<KeysByDatabase> sizes = ask_for_sizes(backup_task, cut);
+  const Result<KeysByDatabase> sizes = fetch_key_counts(backup_task, cut);
   const Result<std::optional<Manifest>> previous = previous_backup(store, order.backup);
   if (!sizes || !previous || !*previous || keys_lost_since(backup_task, **previous, *sizes).value_or(1) != 0)
     return with_census;
   return {.before = order.before, .skipped_census = true, .keys = *sizes};
 }
 
-Result<void> note_losses(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
+Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
   if (backup_task.level < kKeptBackupsLevel) return {};
   CAIRN_TRY(const std::optional<Manifest> previous, previous_backup(store, manifest.id));
   if (!previous) return {};
@@ -86,10 +86,10 @@ Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& stor
       expired_backups(readable, deletes ? known.schedule : BackupSchedule(), restore_sources(catalog, store.name()));
   for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup(store, id));
   if (backup_task.level >= kKeptBackupsLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
-    CAIRN_TRY_VOID(remove_parts(store));
+    CAIRN_TRY_VOID(remove_partial_manifests(store));
     return Cleared{expired.size(), false};
   }
-  CAIRN_TRY_VOID(sweep(store));
+  CAIRN_TRY_VOID(remove_unreferenced_objects(store));
   return Cleared{expired.size(), true};
 }
 

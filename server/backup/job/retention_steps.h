@@ -7,9 +7,9 @@
 namespace cairn::server::backup {
 
 // Returns the initial retention notes for a backup of this snapshot. They say whether counting its keys is skipped.
-RetentionNotes first_notes(BackupTask& backup_task, const Store& store, const Cut& cut);
+RetentionNotes initial_retention_notes(BackupTask& backup_task, const Store& store, const Cut& cut);
 // Compares the key counts of a complete manifest with the previous backup, and records large drops in its notes.
-Result<void> note_losses(const BackupTask& backup_task, const Store& store, Manifest& manifest);
+Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& store, Manifest& manifest);
 
 struct Cleared {
   uint64_t deleted = 0;  // The number of older backups that were deleted.

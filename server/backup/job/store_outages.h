@@ -23,7 +23,7 @@ auto outlast_outage(BackupTask& backup_task, const Ask& ask) -> decltype(ask()) 
     if (backup_task.node.clock.now() >= deadline)
       return Error{ErrorCode::kIoError, "the store was away for an hour: " + answer.error().message};
     backup_task.news.set_trouble("it waits for the store: " + answer.error().message);
-    CAIRN_TRY_VOID(rest(kPauseMs, [&] { return backup_task.go_on(); }));
+    CAIRN_TRY_VOID(sleep_unless_cancelled(kPauseMs, [&] { return backup_task.go_on(); }));
   }
 }
 

@@ -16,8 +16,12 @@ namespace {
 using Stage = BackupJob::Stage;
 
 // Nodes exchange partial manifests through the store: first the snapshot's description, then what each has uploaded.
-std::string cut_name(const BackupJob& job) { return fmt::format("parts/{}-{}", job.order.backup, job.attempt); }
-std::string share_name(const BackupJob& job, size_t share) { return fmt::format("{}-{}", cut_name(job), share); }
+std::string snapshot_manifest_name(const BackupJob& job) {
+  return fmt::format("parts/{}-{}", job.order.backup, job.attempt);
+}
+std::string partial_manifest_name(const BackupJob& job, size_t share) {
+  return fmt::format("{}-{}", snapshot_manifest_name(job), share);
+}
 
 // Records the store's newest backup in the catalog. One that `latest` skips (`is_skipped`) must not postpone the
 // schedule or hide an overdue backup, so its time counts only if the store has no other.
@@ -31,7 +35,7 @@ CatalogEdit with_newest_backup(CatalogEdit edit, const Store& store, uint64_t go
   };
 }
 
-Result<CatalogEdit> take_cut(BackupTask& backup_task, const Store& store) {
+Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
   Result<Cut> cut = backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
   if (!cut) {
     return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
@@ -39,8 +43,8 @@ Result<CatalogEdit> take_cut(BackupTask& backup_task, const Store& store) {
     });
   }
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
-  const Manifest begun{backup_task.job.order.backup, *cut, {}, first_notes(backup_task, store, *cut)};
-  CAIRN_TRY_VOID(begun.write(store, cut_name(backup_task.job)));
+  const Manifest begun{backup_task.job.order.backup, *cut, {}, initial_retention_notes(backup_task, store, *cut)};
+  CAIRN_TRY_VOID(begun.write(store, snapshot_manifest_name(backup_task.job)));
   std::vector<BackupJob::Part> parts;
   for (const CutPart& part : cut->parts)
     parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
@@ -67,7 +71,7 @@ Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& up
                                uint64_t now_ms) {
   std::string descriptor;
   sharding::encode(descriptor, range);
-  return uploader.census_of(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
+  return uploader.cached_census(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
     Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, [&] { return backup_task.go_on(); });
     if (!census) return Error{ErrorCode::kUnavailable, census.error().message};
     return SavedCensus{now_ms, std::move(*census)};
@@ -86,7 +90,7 @@ Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task,
     const uint64_t rate = backup_task.settings.bytes_per_second,
                    past_ms = (backup_task.node.clock.now() - began) / kMillisecond;
     const uint64_t due_ms = rate == 0 ? 0 : lacking_bytes * 1000 / rate;
-    CAIRN_TRY_VOID(rest(due_ms - std::min(due_ms, past_ms), store.go_on()));
+    CAIRN_TRY_VOID(sleep_unless_cancelled(due_ms - std::min(due_ms, past_ms), store.go_on()));
     CAIRN_TRY(const std::string chunk, read());
     CAIRN_TRY_VOID(store.put_chunk(name, chunk));
     backup_task.moved = lacking_bytes;
@@ -96,9 +100,9 @@ Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task,
   // Builds at level 13 cannot read renamed chunks.
   std::set<std::string> condemned;
   if (backup_task.level >= kFencedRestoresLevel) {
-    CAIRN_TRY(condemned, store.condemned_chunks());
+    CAIRN_TRY(condemned, store.chunks_pending_deletion());
   }
-  CAIRN_TRY(Listing present, store.sound_chunks());
+  CAIRN_TRY(Listing present, store.list_intact_chunks());
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
@@ -108,14 +112,15 @@ Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task,
     if (sends && !begun.notes.skipped_census && part.range.id != kSystemRange) {
       CAIRN_TRY(counted, count_keys(backup_task, uploader, part.range, *image, cut.wall_ms));
     }
-    CAIRN_TRY(saved.emplace_back(), uploader.go_through(store, part.range.id, *image, present, condemned, lacking));
+    CAIRN_TRY(saved.emplace_back(),
+              uploader.for_each_missing_chunk(store, part.range.id, *image, present, condemned, lacking));
     saved.back().counted = std::move(counted);
   }
   backup_task.bytes = lacking_bytes;
   return saved;
 }
 
-Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) {
+Result<CatalogEdit> run_node_share_of_backup(BackupTask& backup_task, BackupUploader& uploader) {
   const auto unshared = [&](const Error& error) {
     if (error.code != ErrorCode::kNotFound) return error;
     return Error{ErrorCode::kIoError, fmt::format("it does not find what another node has written to the store {}. All "
@@ -124,16 +129,16 @@ Result<CatalogEdit> do_share(BackupTask& backup_task, BackupUploader& uploader) 
   };
   const Result<Store> store = backup_task.open_store(false);
   if (!store) return unshared(store.error());
-  Result<Manifest> own = Manifest::read(*store, cut_name(backup_task.job));
+  Result<Manifest> own = Manifest::read(*store, snapshot_manifest_name(backup_task.job));
   if (!own) return unshared(own.error());
   const bool sends = backup_task.job.stage == Stage::kCopy;
   uploader.forget_deleted_files();
   CAIRN_TRY(own->ranges, process_assigned_ranges(backup_task, *store, *own, uploader, sends));
-  if (sends) CAIRN_TRY_VOID(own->write(*store, share_name(backup_task.job, backup_task.share)));
+  if (sends) CAIRN_TRY_VOID(own->write(*store, partial_manifest_name(backup_task.job, backup_task.share)));
   return end_of_share(backup_task);
 }
 
-Result<CatalogEdit> check_room(const BackupTask& backup_task, const Store& store) {
+Result<CatalogEdit> check_store_free_space(const BackupTask& backup_task, const Store& store) {
   const uint64_t needed = backup_task.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
   if (needed <= room) return next_stage(Stage::kCopy);
   return Error{
@@ -147,14 +152,14 @@ Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& stor
   // An earlier leader may have written the manifest already.
   Result<Manifest> written = Manifest::find(store, job.order.backup);
   if (written || written.error().code != ErrorCode::kNotFound) return written;
-  CAIRN_TRY(Manifest manifest, Manifest::read(store, cut_name(job)));
+  CAIRN_TRY(Manifest manifest, Manifest::read(store, snapshot_manifest_name(job)));
   for (size_t share = 0; share < job.shares.size(); ++share) {
     if (job.shares[share].ranges.empty()) continue;
-    CAIRN_TRY(Manifest sent, Manifest::read(store, share_name(job, share)));
+    CAIRN_TRY(Manifest sent, Manifest::read(store, partial_manifest_name(job, share)));
     std::ranges::move(sent.ranges, std::back_inserter(manifest.ranges));
   }
   CAIRN_TRY_VOID(manifest.check_present(store));
-  CAIRN_TRY_VOID(note_losses(backup_task, store, manifest));
+  CAIRN_TRY_VOID(record_key_count_drops(backup_task, store, manifest));
   CAIRN_TRY_VOID(manifest.write(store, "backups/" + manifest.id));
   return manifest;
 }
@@ -189,12 +194,13 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
 }  // namespace
 
 Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader) {
-  if (backup_task.job.is_shared()) return do_share(backup_task, uploader);
+  if (backup_task.job.is_shared()) return run_node_share_of_backup(backup_task, uploader);
   if (backup_task.job.attempt - backup_task.job.replacement.earlier_attempts > BackupJob::kAttemptsMax)
     return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
   CAIRN_TRY(const Store store, backup_task.open_store(true));
-  if (backup_task.job.stage == Stage::kOpen) return take_cut(backup_task, store);
-  return backup_task.job.stage == Stage::kAdmit ? check_room(backup_task, store) : finish_backup(backup_task, store);
+  if (backup_task.job.stage == Stage::kOpen) return take_cluster_snapshot(backup_task, store);
+  return backup_task.job.stage == Stage::kAdmit ? check_store_free_space(backup_task, store)
+                                                : finish_backup(backup_task, store);
 }
 
 Result<CatalogEdit> delete_step(BackupTask& backup_task) {
@@ -208,7 +214,7 @@ Result<CatalogEdit> delete_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, backup_task.open_store(true));
   CAIRN_TRY_VOID(remove_backup(store, id));
   CAIRN_TRY(const std::vector<Summary> left, list_backups(store));
-  const Result<uint64_t> freed = sweep(store);
+  const Result<uint64_t> freed = remove_unreferenced_objects(store);
   const std::string text = fmt::format(
       "backup {} is deleted{}", id,
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);

@@ -43,7 +43,7 @@ void TracedEntries::forget_finished() {
   });
 }
 
-void TracedEntries::follow(Followed entry) {
+void TracedEntries::track_entry(Followed entry) {
   if (followed_.size() >= kEntriesMax) {
     const auto spare =
         std::ranges::find_if(followed_, [](const Followed& one) { return one.applied || one.finished(); });
@@ -53,18 +53,18 @@ void TracedEntries::follow(Followed entry) {
   followed_.push_back(std::move(entry));
 }
 
-void TracedEntries::await(TraceId trace, RangeId range, uint64_t leadership, bool private_log) {
+void TracedEntries::trace_next_proposal(TraceId trace, RangeId range, uint64_t leadership, bool private_log) {
   const TracedEntry awaited{trace, range, {}, {}};
   const auto is_same = [&](const Followed& entry) { return awaited == entry && entry.leadership == leadership; };
-  if (std::ranges::none_of(followed_, is_same)) follow({awaited, recorder_.now(), leadership, private_log});
+  if (std::ranges::none_of(followed_, is_same)) track_entry({awaited, recorder_.now(), leadership, private_log});
 }
 
-void TracedEntries::announced(const TracedEntry& entry) {
+void TracedEntries::on_entry_announced(const TracedEntry& entry) {
   const auto is_same = [&](const TracedEntry& known) { return known == entry; };
-  if (std::ranges::none_of(followed_, is_same)) follow({entry, recorder_.now()});
+  if (std::ranges::none_of(followed_, is_same)) track_entry({entry, recorder_.now()});
 }
 
-void TracedEntries::note(const Followed& entry, TraceStepKind kind) {
+void TracedEntries::record_step(const Followed& entry, TraceStepKind kind) {
   const bool shown = !entry.private_log;
   recorder_.add(entry.trace, entry.range,
                 {.kind = kind, .term = shown ? entry.term : Term(), .index = shown ? entry.index : LogIndex()});
@@ -78,7 +78,7 @@ void TracedEntries::proposed(RangeId range, uint64_t leadership, Term term, LogI
     entry.term = term;
     entry.index = index;
     entry.appended = true;
-    note(entry, TraceStepKind::kAppended);
+    record_step(entry, TraceStepKind::kAppended);
   }
 }
 
@@ -86,14 +86,14 @@ void TracedEntries::written(RangeId range, const consensus::Entry& entry, WriteS
   for (Followed& known : followed_) {
     if (known.range != range || known.index != entry.index || known.term != entry.term) continue;
     if (known.write.value == 0) known.write = write;
-    if (!std::exchange(known.appended, true)) note(known, TraceStepKind::kAppended);
+    if (!std::exchange(known.appended, true)) record_step(known, TraceStepKind::kAppended);
   }
 }
 
 void TracedEntries::durable(RangeId range, WriteSeq reached) {
   for (Followed& entry : followed_) {
     if (entry.range == range && entry.write.value != 0 && entry.write <= reached && !std::exchange(entry.on_disk, true))
-      note(entry, TraceStepKind::kOnDisk);
+      record_step(entry, TraceStepKind::kOnDisk);
   }
 }
 
@@ -114,7 +114,7 @@ void TracedEntries::applied(RangeId range, LogIndex index) {
     if (entry.range != range || entry.index != index || !entry.committed || std::exchange(entry.applied, true))
       continue;
     entry.since = recorder_.now();
-    note(entry, TraceStepKind::kApplied);
+    record_step(entry, TraceStepKind::kApplied);
   }
 }
 
@@ -147,7 +147,8 @@ uint64_t TracedEntries::id_of(const TracedEntry& entry, Exchange exchange) {
   return message_id(kExchangeFacts.at(static_cast<size_t>(exchange)).message, entry.index.value, entry.range);
 }
 
-std::vector<TracedEntry> TracedEntries::sending(RangeId range, NodeId to, const consensus::Message& message) {
+std::vector<TracedEntry> TracedEntries::record_outgoing_message(RangeId range, NodeId to,
+                                                                const consensus::Message& message) {
   std::vector<TracedEntry> carried;
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value == 0) continue;

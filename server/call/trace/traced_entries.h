@@ -40,8 +40,8 @@ class TracedEntries {
 
   // The next entry that this leadership of the range proposes has writes of the trace. The log of a convergent replica
   // is `private_log`: nobody replicates it, so only the disk is of interest.
-  void await(TraceId trace, RangeId range, uint64_t leadership, bool private_log);
-  void announced(const TracedEntry& entry);  // The leader says that this entry comes next.
+  void trace_next_proposal(TraceId trace, RangeId range, uint64_t leadership, bool private_log);
+  void on_entry_announced(const TracedEntry& entry);  // The leader says that this entry comes next.
 
   void proposed(RangeId range, uint64_t leadership, Term term, LogIndex index);
   void written(RangeId range, const consensus::Entry& entry, WriteSeq write);
@@ -49,7 +49,7 @@ class TracedEntries {
   void committed(RangeId range, std::span<const consensus::Entry> entries);
   void applied(RangeId range, LogIndex index);
   // Returns the traced entries in the message. They must be announced to `to` ahead of it.
-  std::vector<TracedEntry> sending(RangeId range, NodeId to, const consensus::Message& message);
+  std::vector<TracedEntry> record_outgoing_message(RangeId range, NodeId to, const consensus::Message& message);
   void received(RangeId range, NodeId from, const consensus::Message& message);
 
  private:
@@ -69,8 +69,8 @@ class TracedEntries {
   static std::vector<Exchange> exchanges_in(const consensus::Message& message, const TracedEntry& entry);
   static bool record_exchange_once(Followed& entry, NodeId peer, Exchange exchange);
   static uint64_t id_of(const TracedEntry& entry, Exchange exchange);
-  void follow(Followed entry);
-  void note(const Followed& entry, consensus::ProtocolEvent::Kind kind);
+  void track_entry(Followed entry);
+  void record_step(const Followed& entry, consensus::ProtocolEvent::Kind kind);
 
   TraceRecorder& recorder_;
   std::vector<Followed> followed_;

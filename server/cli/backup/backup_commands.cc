@@ -74,7 +74,7 @@ Result<backup::Store> store_of_options(const CliInput& input, const Clock& clock
   return backup::Store::open(named, settings, "", clock, [] { return Result<void>(); });
 }
 
-Result<void> check_without_from(const CliInput& input) {
+Result<void> reject_options_needing_from(const CliInput& input) {
   for (const char* option : {"--key-file", "--credentials-file", "--store-cacert"}) {
     if (input.has(option)) return Error{ErrorCode::kInvalidArgument, fmt::format("{} goes with --from", option)};
   }
@@ -94,9 +94,9 @@ std::string backup_path(const OperatorCall& call) {
   return "/v1/backups/" + url_text(call.input.text("backup", "latest"));
 }
 
-Result<void> list_saved(const OperatorCall& call) {
+Result<void> run_backup_list(const OperatorCall& call) {
   if (!call.input.has("--from")) {
-    CAIRN_TRY_VOID(check_without_from(call.input));
+    CAIRN_TRY_VOID(reject_options_needing_from(call.input));
     return call.list(call.with_query("/v1/backups", {"--store"}), backups_view());
   }
   const RealClock clock;
@@ -125,9 +125,9 @@ Result<std::string> verify_without_cluster(const CliInput& input) {
   return verdict;
 }
 
-Result<void> verify_saved(const OperatorCall& call) {
+Result<void> run_backup_verify(const OperatorCall& call) {
   if (!call.input.has("--from")) {
-    CAIRN_TRY_VOID(check_without_from(call.input));
+    CAIRN_TRY_VOID(reject_options_needing_from(call.input));
     return run_backup_job(call, "POST", backup_path(call) + "/verify");
   }
   CAIRN_TRY(const std::string verdict, verify_without_cluster(call.input));
@@ -135,7 +135,7 @@ Result<void> verify_saved(const OperatorCall& call) {
   return {};
 }
 
-Result<void> delete_saved(const OperatorCall& call) {
+Result<void> run_backup_delete(const OperatorCall& call) {
   CAIRN_TRY_VOID(call.confirm(fmt::format("backup {} is permanently deleted", call.input.text("backup"))));
   return run_backup_job(call, "DELETE", backup_path(call));
 }
@@ -174,7 +174,7 @@ Result<json> chosen_backup(const OperatorCall& call) {
 
 // Says what a restore clears away to bring back the keyspaces of `restored` that the cluster lacks. `saved` has the
 // names of all keyspaces of the backup, and `present` is the cluster's list.
-std::string clearing_text(const json& restored, const json& saved, const json& present) {
+std::string describe_keyspaces_restore_removes(const json& restored, const json& saved, const json& present) {
   std::vector<std::string> missing, numbered;
   for (const json& name : restored) {
     const auto has_name = [&](const json& keyspace) { return keyspace.at("name") == name; };
@@ -196,7 +196,8 @@ std::string clearing_text(const json& restored, const json& saved, const json& p
 }
 
 // Names all that a restore with --replace is going to replace. `which` describes the backup.
-Result<std::string> replacement_text(const OperatorCall& call, const json& backup, const std::string& which) {
+Result<std::string> describe_what_restore_replaces(const OperatorCall& call, const json& backup,
+                                                   const std::string& which) {
   const CliInput& input = call.input;
   const json& saved = backup.at("keyspaces");
   const std::string names = input.text("--as", input.text("--keyspace", value_cell(saved)));
@@ -205,10 +206,11 @@ Result<std::string> replacement_text(const OperatorCall& call, const json& backu
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
   if (input.has("--as")) return text;
   CAIRN_TRY(const json present, call.client.get("/v1/keyspaces"));
-  return text + clearing_text(input.has("--keyspace") ? json::array({names}) : saved, saved, present);
+  return text +
+         describe_keyspaces_restore_removes(input.has("--keyspace") ? json::array({names}) : saved, saved, present);
 }
 
-Result<void> restore_saved(const OperatorCall& call) {
+Result<void> run_backup_restore(const OperatorCall& call) {
   const Result<json> chosen = chosen_backup(call);
   // Start the job even if the backup could not be looked up. The job waits for an unreachable store, gives the better
   // error message, and names the backup in its result.
@@ -220,7 +222,7 @@ Result<void> restore_saved(const OperatorCall& call) {
   const std::string which = fmt::format("backup {} of {}, with {} {} in all", id, moment_cell(backup.at("at_ms")), keys,
                                         keys == "1" ? "key" : "keys");
   if (call.input.has("--replace")) {
-    CAIRN_TRY(const std::string question, replacement_text(call, backup, which));
+    CAIRN_TRY(const std::string question, describe_what_restore_replaces(call, backup, which));
     CAIRN_TRY_VOID(call.confirm(question));
   }
   call.tell("restoring " + which);
@@ -276,17 +278,17 @@ void add_backup_commands(CliTable& table) {
        operator_command("backup create", "write a consistent snapshot of the whole cluster to a store",
                         {store, kNoWaitOption, kTimeoutOption},
                         [](const OperatorCall& call) { return run_backup_job(call, "POST", "/v1/backups"); }),
-       operator_command("backup list", "list the backups in a store", or_alone({store}), list_saved),
+       operator_command("backup list", "list the backups in a store", or_alone({store}), run_backup_list),
        operator_command("backup verify", "read and check all chunks of a backup; exit code 1 if one is bad",
                         or_alone({any,
                                   store,
                                   {"--deep", "", "read every key too, with the checks of a restore"},
                                   kNoWaitOption,
                                   kTimeoutOption}),
-                        verify_saved),
+                        run_backup_verify),
        operator_command("backup delete", "delete a backup, and the chunks that no other backup uses",
                         {{"backup", "BACKUP", "its id", true}, store, kYesOption, kNoWaitOption, kTimeoutOption},
-                        delete_saved),
+                        run_backup_delete),
        operator_command("backup restore", "restore a backup, or one keyspace of it, into the cluster",
                         {any,
                          store,
@@ -298,7 +300,7 @@ void add_backup_commands(CliTable& table) {
                          {"--users", "", "also restore users, replacing those with the same names"},
                          kNoWaitOption,
                          kTimeoutOption},
-                        restore_saved),
+                        run_backup_restore),
        operator_command("backup schedule", "set a store's backup schedule and retention",
                         {store,
                          {"--every", "TIME", "interval between backups, such as 6h"},

@@ -137,7 +137,7 @@ RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCac
                             }));
   table.push_back(
       lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
-                [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(lab_switches(rig))); }));
+                [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(nodes_and_links_json(rig))); }));
   const auto gather = [&views](const CallPointer&, const AdminDone& done) {
     views.gather([done](const nlohmann::json& all) { done(json_reply(all)); });
   };

@@ -39,7 +39,7 @@ json parse_node_status(const HttpAnswer& answer, uint64_t node) {
 
 }  // namespace
 
-json lab_switches(const LabCluster& rig) {
+json nodes_and_links_json(const LabCluster& rig) {
   json nodes = json::array(), links = json::array();
   for (const RigNode& node : rig.nodes()) {
     nodes.push_back(lab_node_json(node));
@@ -60,7 +60,7 @@ json lab_switches(const LabCluster& rig) {
 void LabStatusCache::gather(Done done) {
   waiting_.push_back(std::move(done));
   if (waiting_.size() > 1) return;
-  const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { answered(); });
+  const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { deliver_statuses(); });
   for (const RigNode& node : rig_.nodes()) {
     if (node.process.state() != NodeProcess::State::kRunning) continue;
     all->begin();
@@ -73,7 +73,7 @@ void LabStatusCache::gather(Done done) {
   all->end(true);
 }
 
-void LabStatusCache::answered() {
+void LabStatusCache::deliver_statuses() {
   json all = json::array();
   for (auto& [number, view] : std::exchange(views_, {})) {
     if (!view.is_null()) all.push_back(std::move(view));

@@ -11,7 +11,7 @@
 namespace cairn::server {
 
 // Returns the state of the lab's nodes and network links, as {"nodes": [...], "links": [...]}.
-nlohmann::json lab_switches(const LabCluster& rig);
+nlohmann::json nodes_and_links_json(const LabCluster& rig);
 
 // Asks the running nodes, and only while somebody wants to know. Callers that come meanwhile share the answers.
 class LabStatusCache {
@@ -22,7 +22,7 @@ class LabStatusCache {
   void gather(Done done);
 
  private:
-  void answered();
+  void deliver_statuses();
 
   LabCluster& rig_;
   std::vector<Done> waiting_;  // The callers that wait, at most one for each connection.

@@ -30,7 +30,7 @@ constexpr int kGreetingTimeout = 3;  // s
 constexpr size_t kPagesMax = 10'000;
 
 // Who only asks needs none of the node's other secrets, and may not be allowed to read them.
-Variables variables_to_ask(Variables variables, const CliInput& input, bool with_token) {
+Variables without_unneeded_secrets(Variables variables, const CliInput& input, bool with_token) {
   const bool own_file = input.has("--token-file");
   std::erase_if(variables, [&](const auto& variable) {
     if (own_file && variable.first.starts_with("CAIRN_ADMIN__TOKEN")) return true;
@@ -41,7 +41,7 @@ Variables variables_to_ask(Variables variables, const CliInput& input, bool with
 }
 
 // What listens on all addresses listens here too.
-std::string on_this_machine(const std::string& address) {
+std::string wildcard_to_loopback(const std::string& address) {
   if (address.starts_with("0.0.0.0:")) return "127.0.0.1" + address.substr(address.rfind(':'));
   return address.starts_with("[::]:") ? "[::1]" + address.substr(address.rfind(':')) : address;
 }
@@ -241,10 +241,11 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   settings.emplace_back("insecure", "true");
   if (file.empty()) settings.emplace_back("data_dir", "/");  // required, and not looked at
   const bool by_user = input.has("--user") || (input.has("--cert") && !input.has("--token-file"));
-  const auto config = config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
-                                    variables_to_ask(std::move(environment.variables), input, with_token && !by_user)});
+  const auto config =
+      config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
+                    without_unneeded_secrets(std::move(environment.variables), input, with_token && !by_user)});
   if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
-  AdminClient client{named.empty() ? on_this_machine(config->admin_listen) : named,
+  AdminClient client{named.empty() ? wildcard_to_loopback(config->admin_listen) : named,
                      with_token && !by_user ? config->admin_token : "", environment.unreadable};
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_to(as_written, input, *config));
@@ -254,7 +255,7 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
 }
 
 // An admin address on loopback leads to another node from every machine.
-Result<AdminClient> AdminClient::dialled() const {
+Result<AdminClient> AdminClient::connect_directly() const {
   if (node == 0) return *this;
   CAIRN_TRY(const json here, through(0, {}).get("/v1/cluster"));
   AdminClient brief = at(node_address);
@@ -279,7 +280,7 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   HttpAnswer answer = http_call(call);
   if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
   if (node != 0 && is_not_forwarded(answer)) {
-    const Result<AdminClient> direct = dialled();
+    const Result<AdminClient> direct = connect_directly();
     if (direct) return direct->send(method, path, body, body_type);
     if (answer.status == 400) return direct.error();
     return Error{direct.error().code,

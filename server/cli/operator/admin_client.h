@@ -35,7 +35,7 @@ struct AdminClient {
     return {address, token, unreadable, timeout_s, tls, login, member, std::move(admin_address)};
   }
   // Returns a client that dials the member itself, after it has checked that this member answers there.
-  Result<AdminClient> dialled() const;
+  Result<AdminClient> connect_directly() const;
 
   Result<HttpAnswer> send(const std::string& method, const std::string& path, const std::string& body = {},
                           std::string_view body_type = "application/json") const;

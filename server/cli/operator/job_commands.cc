@@ -39,7 +39,7 @@ Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, co
     return job.at("id") == id || (merges() && job.at("text") == first.at("text"));
   }));
   if (first.is_null()) {
-    CAIRN_TRY_VOID(check_not_taken_back(node, {id}));
+    CAIRN_TRY_VOID(check_jobs_not_cancelled(node, {id}));
     return Error{ErrorCode::kUnavailable,
                  fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
   }

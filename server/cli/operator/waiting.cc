@@ -30,7 +30,7 @@ WorkLeft work_of(const json& job) {
 }
 
 // Returns what is left of a job, nothing if it has succeeded, and an error if it has failed or was cancelled.
-Result<std::optional<WorkLeft>> work_or_result(const json& job) {
+Result<std::optional<WorkLeft>> remaining_work_or_error(const json& job) {
   const json& state = job.at("state");
   if (state == "failed" || state == "cancelled")
     return Error{ErrorCode::kUnsupported, "it was not carried out: " + value_cell(job.at("reason"))};
@@ -132,14 +132,14 @@ Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, c
     seen.insert(job.at("id").get<std::string>());
     return true;
   }));
-  return check_not_taken_back(node, seen);
+  return check_jobs_not_cancelled(node, seen);
 }
 
-Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs) {
+Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs) {
   CAIRN_TRY(const json decisions, node.get("/v1/balancer/decisions"));
   for (const json& decision : decisions) {
     const auto text = decision.at("text").get<std::string>();
-    if (std::ranges::any_of(jobs, [&](const std::string& job) { return text.ends_with(taken_back_mark(job)); }))
+    if (std::ranges::any_of(jobs, [&](const std::string& job) { return text.ends_with(cancelled_job_suffix(job)); }))
       return Error{ErrorCode::kUnavailable, "it was not carried out: " + text};
   }
   return {};
@@ -151,7 +151,7 @@ Result<void> wait_for_result(const OperatorCall& call, const AdminClient& node, 
     CAIRN_TRY(const json job, node.get("/v1/jobs/" + url_text(id)));
     const bool may_copy = job.at("kind") == "move" || job.at("kind") == "merge";
     if (const auto copying = may_copy ? snapshot.look(job) : std::nullopt) return copying;
-    return work_or_result(job);
+    return remaining_work_or_error(job);
   });
 }
 
@@ -186,7 +186,7 @@ Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& 
     }
     if (!job) return job.error();
     seen = true;
-    return work_or_result(*job);
+    return remaining_work_or_error(*job);
   });
 }
 
@@ -196,7 +196,8 @@ Result<AdminClient> other_than(const AdminClient& asked, uint64_t node) {
   CAIRN_TRY(const std::vector<ClusterMember> members, members_of(asked));
   for (const ClusterMember& member : members) {
     if (member.id == node || !member.client) continue;
-    if (Result<AdminClient> direct = member.client->dialled()) return direct;  // The asked node is about to stop.
+    if (Result<AdminClient> direct = member.client->connect_directly())
+      return direct;  // The asked node is about to stop.
   }
   return asked;
 }

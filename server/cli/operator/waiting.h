@@ -47,7 +47,7 @@ Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, co
 Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
                             const std::function<bool(const nlohmann::json&)>& wanted);
 // Fails if the balancer's list of decisions at `node` shows that one of these jobs was cancelled.
-Result<void> check_not_taken_back(const AdminClient& node, const std::set<std::string>& jobs);
+Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs);
 // Waits for a job at a node that keeps results, and fails with the reason if the job has failed or was cancelled.
 Result<void> wait_for_result(const OperatorCall& call, const AdminClient& node, const std::string& id);
 // Waits for a backup job and shows how it has ended. It fails if the job has failed.

@@ -108,7 +108,7 @@ HttpAnswer http_call(const HttpCall& call) {
     return answer;
   }
   BlockingStream& stream = **dialled;
-  const bool open = stream.shake();
+  const bool open = stream.tls_handshake();
   answer.failure = HttpAnswer::Failure::kSilent;
   if (open) {
     stream.send(request_text(call));

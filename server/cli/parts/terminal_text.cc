@@ -12,7 +12,7 @@ namespace {
 bool continues_character(char byte) { return (static_cast<unsigned char>(byte) & 0xC0U) == 0x80U; }
 
 // Returns the length in bytes of the first character if it is safe to print, and otherwise 0.
-size_t harmless_bytes(std::string_view text) {
+size_t printable_character_length(std::string_view text) {
   const auto first = static_cast<unsigned char>(text.front());
   if (first < 0x80) return first >= ' ' && first != 0x7F ? 1 : 0;
   const auto length = static_cast<size_t>(std::countl_one(first));
@@ -37,7 +37,7 @@ size_t characters_of(std::string_view text) {
 std::string terminal_text(std::string_view text) {
   std::string out;
   while (!text.empty()) {
-    const size_t bytes = harmless_bytes(text);
+    const size_t bytes = printable_character_length(text);
     out += bytes != 0 ? std::string(text.substr(0, bytes))
                       : fmt::format("\\x{:02x}", static_cast<unsigned char>(text.front()));
     text.remove_prefix(std::max<size_t>(bytes, 1));

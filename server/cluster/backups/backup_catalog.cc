@@ -125,7 +125,8 @@ void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
 }
 
 Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {
-  if (const std::string* other = flush_store(); schedule.before_flush && other != nullptr && *other != store)
+  if (const std::string* other = store_for_pre_flush_backup();
+      schedule.before_flush && other != nullptr && *other != store)
     return Error{ErrorCode::kInUse,
                  fmt::format("flushes wait for the store {} already, and for one store at most", *other)};
   Store& known = stores[store];
@@ -134,13 +135,13 @@ Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupS
   return {};
 }
 
-const std::string* BackupCatalog::flush_store() const {
+const std::string* BackupCatalog::store_for_pre_flush_backup() const {
   const auto found = std::ranges::find_if(stores, [](const auto& one) { return one.second.schedule.before_flush; });
   return found != stores.end() ? &found->first : nullptr;
 }
 
-uint64_t BackupCatalog::order_before_flush(const std::string& what, uint64_t now_ms) {
-  const std::string* store = flush_store();
+uint64_t BackupCatalog::request_backup_before_flush(const std::string& what, uint64_t now_ms) {
+  const std::string* store = store_for_pre_flush_backup();
   if (store == nullptr) return 0;
   if (begin({.store = *store, .before = what}, now_ms)) return last_serial;
   if (!queued) queued = {*store, what};
@@ -155,7 +156,7 @@ bool BackupCatalog::may_skip_census(const std::string& store, uint64_t now_ms) c
   return counted_ms != 0 && counted_ms <= now_ms && now_ms - counted_ms < kCensusEveryMs;
 }
 
-const std::string* BackupCatalog::due(uint64_t now_ms) const {
+const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms) const {
   const std::string* longest = nullptr;
   for (const auto& [name, store] : stores) {
     if (store.next_ms() == 0 || store.next_ms() > now_ms) continue;
@@ -181,7 +182,7 @@ bool BackupCatalog::has_backups_in(const std::string& store, const std::string& 
   return !notes.contains(store) || notes.at(store).place == place;
 }
 
-bool BackupCatalog::waits_for(const BackupJob& then, std::optional<size_t> share) const {
+bool BackupCatalog::job_still_awaits_step(const BackupJob& then, std::optional<size_t> share) const {
   if (!job || job->serial != then.serial || job->attempt != then.attempt || job->stage != then.stage) return false;
   return !job->is_shared() || !share || (!job->shares.at(*share).done && !job->shares.at(*share).ranges.empty());
 }

@@ -71,20 +71,20 @@ struct BackupCatalog {
   void end(Result<std::string> outcome, uint64_t now_ms);
   // kInUse: the schedule has `before_flush`, and so has that of another store.
   Result<void> set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
-  const std::string* flush_store() const;  // The store with `before_flush`, or null.
+  const std::string* store_for_pre_flush_backup() const;  // The store with `before_flush`, or null.
   // Returns the serial of a backup that has not begun before this call, or 0 if flushes need none.
-  uint64_t order_before_flush(const std::string& what, uint64_t now_ms);
+  uint64_t request_backup_before_flush(const std::string& what, uint64_t now_ms);
   // Whether a scheduled backup may skip counting and checksumming all keys.
   bool may_skip_census(const std::string& store, uint64_t now_ms) const;
   bool has_ended(uint64_t serial) const { return serial <= last_serial && !(job && job->serial == serial); }
   // The store whose scheduled backup has been due for longest, or null if none is due.
-  const std::string* due(uint64_t now_ms) const;
+  const std::string* most_overdue_store(uint64_t now_ms) const;
   const Ended* find_ended(uint64_t serial) const;
   uint64_t good_ms() const;  // The moment of the newest good backup in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;
   // Whether the job still waits for the step that a worker began when the job looked like `then`. If the worker copies
   // a set of ranges, `share` is the index of that set in BackupJob::shares.
-  bool waits_for(const BackupJob& then, std::optional<size_t> share) const;
+  bool job_still_awaits_step(const BackupJob& then, std::optional<size_t> share) const;
 
   std::string encode() const;
   static BackupCatalog decode(std::string_view row);  // An empty row gives an empty catalog.

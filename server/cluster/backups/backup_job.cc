@@ -84,7 +84,7 @@ void BackupJob::note_restored(RangeId range, const Census& census) {
   restored.census.add(census);
 }
 
-void BackupJob::end_proof() {
+void BackupJob::end_verification() {
   restored.fenced.clear();
   stage = Stage::kFinish;
 }
@@ -106,14 +106,14 @@ void BackupJob::begin_again(std::string why) {
            .replacement = replacement};
 }
 
-void BackupJob::tell(size_t share, uint64_t has_moved, uint64_t of_bytes) {
+void BackupJob::record_progress(size_t share, uint64_t has_moved, uint64_t of_bytes) {
   (is_shared() ? shares.at(share).moved : moved) = has_moved;
   (is_shared() ? shares.at(share).bytes : bytes) = of_bytes;
 }
 
 void BackupJob::finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes) {
   shares.at(share).done = true;
-  tell(share, has_moved, of_bytes);
+  record_progress(share, has_moved, of_bytes);
   advance();
 }
 
@@ -129,7 +129,7 @@ void BackupJob::advance() {
   if (stage == Stage::kProve) ++restored.epoch;
 }
 
-void BackupJob::drop(NodeId node, std::string why) {
+void BackupJob::reassign_ranges_of_node(NodeId node, std::string why) {
   trouble = std::move(why);
   ++restored.epoch;
   for (Part& part : parts) std::erase(part.able, node);

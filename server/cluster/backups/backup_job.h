@@ -117,15 +117,15 @@ struct BackupJob {
   void resume_after_backup();
   void end_emptying();
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
-  void end_proof();
+  void end_verification();
   void open(uint64_t of_cut, std::vector<Part> all);
   // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
-  void tell(size_t share, uint64_t has_moved, uint64_t of_bytes);
+  void record_progress(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void begin_again(std::string why);
   // Takes the node out of this attempt, and gives the ranges that it has not copied to others. If too few nodes are
   // left for a range, the next attempt begins.
-  void drop(NodeId node, std::string why);
+  void reassign_ranges_of_node(NodeId node, std::string why);
 
  private:
   void assign_ranges_to_nodes();

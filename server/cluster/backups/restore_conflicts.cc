@@ -6,10 +6,11 @@
 
 namespace cairn::server {
 
-std::optional<KeyspaceId> stand_in_for(const Directory& saved, KeyspaceId id, const Directory& live) {
+std::optional<KeyspaceId> auto_created_replacement_of(const Directory& saved, KeyspaceId id, const Directory& live) {
   const KeyspaceRecord& wanted = saved.keyspace(id);
   if (wanted.number == 0 || wanted.number >= kDatabases || live.keyspace_named(wanted.name)) return std::nullopt;
-  const std::string usual_name = "db" + std::to_string(wanted.number);  // fill_vacancy() gives these names.
+  const std::string usual_name =
+      "db" + std::to_string(wanted.number);  // plan_keyspace_for_database() gives these names.
   for (const auto& [other, record] : live.keyspaces()) {
     if (record.number != wanted.number) continue;
     const bool has_usual_name = record.name == usual_name || record.name.starts_with(usual_name + "-");
@@ -31,7 +32,8 @@ KeyspaceId keyspace_of_prefix(const Directory& live, std::string_view prefix) {
   return owner;
 }
 
-std::vector<LaterRule> later_rules(const Directory& saved, KeyspaceId id, const Directory& live, KeyspaceId target) {
+std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
+                                                       KeyspaceId target) {
   std::vector<LaterRule> later;
   for (const auto& [taker, record] : live.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {

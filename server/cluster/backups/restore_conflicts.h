@@ -14,7 +14,7 @@ namespace cairn::server {
 
 // Returns the stand-in of the saved keyspace `id`: the keyspace that the cluster has made by itself when a client used
 // the number of `id` after its deletion. There is none if the cluster has a keyspace with the saved name.
-std::optional<KeyspaceId> stand_in_for(const Directory& saved, KeyspaceId id, const Directory& live);
+std::optional<KeyspaceId> auto_created_replacement_of(const Directory& saved, KeyspaceId id, const Directory& live);
 
 // Returns the keyspace that gets the keys with this prefix by the active rules.
 KeyspaceId keyspace_of_prefix(const Directory& live, std::string_view prefix);
@@ -26,6 +26,7 @@ struct LaterRule {
 };
 // Returns the rules that take keys from `target`, and did not take them from the saved keyspace `id`. A restore of `id`
 // into `target` cannot write a key with such a prefix.
-std::vector<LaterRule> later_rules(const Directory& saved, KeyspaceId id, const Directory& live, KeyspaceId target);
+std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
+                                                       KeyspaceId target);
 
 }  // namespace cairn::server

@@ -10,7 +10,7 @@ namespace cairn::server {
 namespace {
 
 // Returns the latest restore job for each of the most recently restored backups, newest first.
-std::vector<const BackupCatalog::Ended*> holding_restores(const BackupCatalog& catalog) {
+std::vector<const BackupCatalog::Ended*> recent_restore_jobs(const BackupCatalog& catalog) {
   std::vector<const BackupCatalog::Ended*> restores;
   std::set<std::pair<std::string, std::string>> sources;
   for (const BackupCatalog::Ended& job : std::views::reverse(catalog.ended)) {
@@ -27,7 +27,8 @@ bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys) {
   return notes.before.starts_with(kBeforeRestore) || (notes.before.starts_with("FLUSH") && keys == 0);
 }
 
-uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches) {
+uint64_t keys_lost_in_mass_deletion(const KeysByDatabase& earlier, const KeysByDatabase& later,
+                                    const std::set<uint64_t>& caches) {
   uint64_t lost = 0;
   for (const auto& [database, had] : earlier) {
     const uint64_t has = later.contains(database) ? later.at(database) : 0;
@@ -49,7 +50,7 @@ std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost
 
 RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& store) {
   RestoreSources sources;
-  for (const BackupCatalog::Ended* restore : holding_restores(catalog)) {
+  for (const BackupCatalog::Ended* restore : recent_restore_jobs(catalog)) {
     if (restore->order.store == store) sources[restore->order.backup] = restore->ended_ms + kHoldMs;
   }
   return sources;
@@ -57,7 +58,7 @@ RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& 
 
 void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
   std::set<uint64_t> kept;
-  for (const BackupCatalog::Ended* restore : holding_restores(catalog)) {
+  for (const BackupCatalog::Ended* restore : recent_restore_jobs(catalog)) {
     if (now_ms < restore->ended_ms + kHoldMs) kept.insert(restore->serial);
   }
   for (const BackupCatalog::Ended& job :

@@ -47,7 +47,8 @@ struct RetainedBackup {
 };
 
 // Returns how many keys have gone from the databases that have lost more than half of theirs. `caches` do not count.
-uint64_t large_loss(const KeysByDatabase& earlier, const KeysByDatabase& later, const std::set<uint64_t>& caches);
+uint64_t keys_lost_in_mass_deletion(const KeysByDatabase& earlier, const KeysByDatabase& later,
+                                    const std::set<uint64_t>& caches);
 
 // Returns the losses of a backup at `now_ms` that follows `previous` and has found `lost_keys` missing. The newest
 // loss always stays, because nobody has had the time to notice it. Of the others the largest stay, so that a small

@@ -64,7 +64,7 @@ std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predica
 
 // Swaps a voter with a learner if that spreads the voters over more zones or machines. This happens only while all
 // voters are caught up.
-std::optional<consensus::ChangeConfig> spreading_change(const PlannerFacts& facts) {
+std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
   if (std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
@@ -110,12 +110,12 @@ std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) 
   });
   if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
     move_member(*going, change.voters, change.learners);
-  return change.voters == configuration.voters ? spreading_change(facts) : std::optional(change);
+  return change.voters == configuration.voters ? voter_swap_for_diversity(facts) : std::optional(change);
 }
 
 // Every member is at least a learner of the system range. One change at a time. None: the membership is as it should
 // be.
-std::optional<consensus::ChangeConfig> membership(const PlannerFacts& facts) {
+std::optional<consensus::ChangeConfig> next_system_membership_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   if (configuration.joint()) return std::nullopt;
   consensus::ChangeConfig change{configuration.voters, configuration.learners};
@@ -149,7 +149,9 @@ std::map<RangeId, NodeId> initial_preferred_leaders(const Directory& directory) 
   return preferred;
 }
 
-bool rows_name_preferred(const Directory& directory) { return directory.ranges().begin()->second.preferred.value != 0; }
+bool ranges_have_preferred_leaders(const Directory& directory) {
+  return directory.ranges().begin()->second.preferred.value != 0;
+}
 
 // Returns the ranges of each keyspace as they will be after `change`. The slot maps are built from them.
 std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const DirectoryChange& change,
@@ -164,7 +166,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
   }
   std::ranges::sort(rows, {}, &sharding::RangeDescriptor::start_key);
   const auto placed =
-      rows_name_preferred(directory) ? std::map<RangeId, NodeId>() : initial_preferred_leaders(directory);
+      ranges_have_preferred_leaders(directory) ? std::map<RangeId, NodeId>() : initial_preferred_leaders(directory);
   std::map<KeyspaceId, std::vector<sharding::RangeFacts>> all;
   for (const sharding::RangeDescriptor* row : rows) {
     std::vector<sharding::RangeFacts>& ranges = all[row->keyspace_id];
@@ -242,7 +244,7 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
     DirectoryChange change = recovery_.next(facts);
     return change.empty() ? PlannedStep{} : rows_of(std::move(change), facts);
   }
-  const std::optional<consensus::ChangeConfig> members = membership(facts);
+  const std::optional<consensus::ChangeConfig> members = next_system_membership_change(facts);
   if (directory.ranges().empty()) {
     if (members) return *members;
     return facts.group0->configuration.joint() ? PlannedStep{} : plan_initial_ranges(facts);
@@ -250,7 +252,7 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   if (auto step = plan_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
   if (directory.level() >= kOrdersLevel && !directory.foreign()) {
-    if (rows_name_preferred(directory)) {
+    if (ranges_have_preferred_leaders(directory)) {
       change = director_.next(facts);
     } else {
       for (const auto& [id, node] : initial_preferred_leaders(directory))

@@ -30,7 +30,7 @@ class Planner {
   // Returns the next step, or std::monostate if there is nothing to do now. Call it again when that step is done, or
   // time has passed.
   PlannedStep next(const PlannerFacts& facts);
-  void carried_out(const Request& report) { director_.carried_out(report); }
+  void record_order_completion(const Request& report) { director_.record_order_completion(report); }
   QuorumLossPlanner& recovery() { return recovery_; }
   // Encodes a change as rows of the system range, and adds the slot maps that follow from it.
   SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);

@@ -34,7 +34,7 @@ std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
   return {};
 }
 
-uint64_t history_of(const ClusterRecord& cluster) { return hash64(cluster.uuid, cluster.given_up.size()); }
+uint64_t cluster_history_id(const ClusterRecord& cluster) { return hash64(cluster.uuid, cluster.given_up.size()); }
 
 // Versions are based on the wall clock, so they keep rising even if a recovery has rolled the system range back.
 uint64_t next_feed_version(const PlannerFacts& facts) {
@@ -106,7 +106,7 @@ std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed) {
   return std::nullopt;
 }
 
-Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts) {
+Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerFacts& facts) {
   const auto refuse = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
   const Directory& directory = *facts.directory;
   const KeyspaceId id{static_cast<uint32_t>(request.slot)};
@@ -131,7 +131,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
   const bool goes_on = before.is_on() && before.stream == feed.stream;
   feed.version = next_feed_version(facts);
   feed.id = goes_on ? before.id : feed.version;
-  feed.history = goes_on ? before.history : history_of(*directory.cluster());
+  feed.history = goes_on ? before.history : cluster_history_id(*directory.cluster());
   feed.ended = goes_on ? before.ended : ended;
   change.feeds[id] = feed.encode();
   change.events = {fmt::format("the changes of keyspace {} go to the stream {} in keyspace {}",
@@ -141,7 +141,7 @@ Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& f
 }
 
 void renew_feeds(const PlannerFacts& facts, DirectoryChange& change) {
-  const uint64_t history = history_of(*facts.directory->cluster());
+  const uint64_t history = cluster_history_id(*facts.directory->cluster());
   for (const auto& [id, bytes] : facts.directory->feeds()) {
     Feed feed = Feed::decode(bytes);
     if (!feed.is_on() || std::exchange(feed.history, history) == history) continue;
@@ -152,7 +152,7 @@ void renew_feeds(const PlannerFacts& facts, DirectoryChange& change) {
   }
 }
 
-bool is_everywhere(const Directory& directory, KeyspaceId keyspace, uint64_t feed) {
+bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64_t feed) {
   const sharding::RangeMap& map = directory.range_map();
   return map.covers(keyspace) && std::ranges::all_of(map.spans(keyspace), [&](const auto& span) {
            const sharding::RangeDescriptor& row = *directory.find_range(span.range);

@@ -17,13 +17,13 @@ std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed);  // Checks onl
 
 inline constexpr size_t kFeedNameBytesMax = 256;  // The limit holds for the key of the stream, and for the prefix.
 
-// Like grant() in grants.h, for Request::Kind::kSetFeed.
-Result<DirectoryChange> grant_feed(const Request& request, const PlannerFacts& facts);
+// Like plan_operator_request() in grants.h, for Request::Kind::kSetFeed.
+Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerFacts& facts);
 // Begins each feed anew whose keyspace or stream may have lost writes in a recovery, or is a restored copy.
 void renew_feeds(const PlannerFacts& facts, DirectoryChange& change);
 
 // Whether every range of the keyspace has switched to the feed with this id. The id 0 means no feed.
-bool is_everywhere(const Directory& directory, KeyspaceId keyspace, uint64_t feed);
+bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64_t feed);
 
 // These return why a feed forbids the change of the keyspace, or nothing.
 std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId keyspace);

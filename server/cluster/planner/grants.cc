@@ -56,14 +56,14 @@ class Grant {
       case Request::Kind::kDecommission: CAIRN_TRY_VOID(decommission()); break;
       case Request::Kind::kCreateKeyspace:
       case Request::Kind::kChangeKeyspace:
-      case Request::Kind::kDeleteKeyspace: return grant_keyspace(request_, facts_);
-      case Request::Kind::kLimitKeyspace: return limit_keyspace(request_, directory_);
-      case Request::Kind::kFillVacancy: return fill_vacancy(request_.serial, facts_);
+      case Request::Kind::kDeleteKeyspace: return plan_keyspace_request(request_, facts_);
+      case Request::Kind::kLimitKeyspace: return plan_size_limit_change(request_, directory_);
+      case Request::Kind::kFillVacancy: return plan_keyspace_for_database(request_.serial, facts_);
       case Request::Kind::kCreateIndex:
       case Request::Kind::kDropIndex:
       case Request::Kind::kChangeIndex:
-      case Request::Kind::kTellOfIndex: return grant_index(request_, *facts_.directory);
-      case Request::Kind::kSetFeed: return grant_feed(request_, facts_);
+      case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
+      case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
     }
@@ -228,7 +228,7 @@ class Grant {
     if (row.replica_on(request_.node).value == 0)
       return refusal("node {} has no replica of range {}", request_.node.value, row.id.value);
     CAIRN_TRY_VOID(check_leader_zones(row));
-    edits_.prefer(row, request_.node, {});
+    edits_.set_preferred_leader(row, request_.node, {});
     return {};
   }
 
@@ -342,7 +342,7 @@ class Grant {
 
 }  // namespace
 
-Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts) {
+Result<DirectoryChange> plan_operator_request(const Request& request, const PlannerFacts& facts) {
   return Grant(request, facts).decide();
 }
 

@@ -19,9 +19,9 @@ inline constexpr std::string_view kJustNow = " just now";
 // Returns the change of the cluster's metadata that fulfils the request, with one sentence that describes it. The
 // change has no rows if the request is fulfilled already. kNotFound: there is no such range or node. Any other error
 // says why the request is refused.
-Result<DirectoryChange> grant(const Request& request, const PlannerFacts& facts);
+Result<DirectoryChange> plan_operator_request(const Request& request, const PlannerFacts& facts);
 
-// The RESP reply for a result of grant(): a simple string, or an error of requests.h.
+// The RESP reply for a result of plan_operator_request(): a simple string, or an error of requests.h.
 std::string reply_of(const Result<DirectoryChange>& granted);
 
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.

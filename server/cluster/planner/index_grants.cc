@@ -26,7 +26,7 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    CAIRN_TRY_VOID(fit_to_level(*wanted, directory_.level()));
+    CAIRN_TRY_VOID(drop_options_above_level(*wanted, directory_.level()));
     if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse(std::string(kIndexExists));
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
@@ -105,7 +105,7 @@ class IndexGrant {
     if (index == nullptr) return Error{ErrorCode::kNotFound, std::string(kNoSuchIndex)};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
-    CAIRN_TRY_VOID(fit_to_level(altered, directory_.level()));
+    CAIRN_TRY_VOID(drop_options_above_level(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
     if (!index->predecessor && std::ranges::any_of(altered.fields, &search::Field::unique))
       index->predecessor = std::move(index->definition);
@@ -204,7 +204,7 @@ class IndexGrant {
 
 }  // namespace
 
-Result<DirectoryChange> grant_index(const Request& request, const Directory& directory) {
+Result<DirectoryChange> plan_index_request(const Request& request, const Directory& directory) {
   if (directory.level() < kIndexesLevel || !directory.keyspaces().contains({static_cast<uint32_t>(request.slot)}))
     return Error{ErrorCode::kInvalidArgument, "ERR the keyspace is deleted, or the cluster is being upgraded"};
   IndexGrant grant(request, directory);
@@ -213,7 +213,7 @@ Result<DirectoryChange> grant_index(const Request& request, const Directory& dir
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
 }
 
-Result<void> fit_to_level(search::Definition& index, uint32_t level) {
+Result<void> drop_options_above_level(search::Definition& index, uint32_t level) {
   if (level >= kIndexOptionsLevel) return {};
   if (level < kDocumentIndexesLevel && index.needs_documents_level())
     return Error{ErrorCode::kInvalidArgument,
@@ -224,7 +224,7 @@ Result<void> fit_to_level(search::Definition& index, uint32_t level) {
                needs_level("an indexed path that compares several values", kIndexOptionsLevel)};
 }
 
-Request index_change(KeyspaceId keyspace, search::Words words) {
+Request make_index_change_request(KeyspaceId keyspace, search::Words words) {
   Request request{.kind = Request::Kind::kChangeIndex, .slot = keyspace.value};
   for (const std::string_view word : words) put_bytes(request.text, word);
   return request;

@@ -10,13 +10,13 @@ namespace cairn::server {
 inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // Both limits hold for each keyspace.
 
 // Drops the options that a cluster of this level cannot store. It fails if that would change the answers of the index.
-Result<void> fit_to_level(search::Definition& index, uint32_t level);
+Result<void> drop_options_above_level(search::Definition& index, uint32_t level);
 
 // Returns the request for an FT.ALTER, or for a command on aliases. The first word must be in upper case.
-Request index_change(KeyspaceId keyspace, search::Words words);
+Request make_index_change_request(KeyspaceId keyspace, search::Words words);
 
-// As grant(), for the requests about an index. The message of an error is the text of a client's reply.
-Result<DirectoryChange> grant_index(const Request& request, const Directory& directory);
+// As plan_operator_request(), for the requests about an index. The message of an error is the text of a client's reply.
+Result<DirectoryChange> plan_index_request(const Request& request, const Directory& directory);
 
 // Returns an index of the keyspace that would lose keys if a rule sent this prefix to another keyspace, or null.
 const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,

@@ -29,7 +29,7 @@ void JobHistory::advance(Entry& entry, const Directory& directory) {
     return job.end(Job::State::kFailed, fmt::format("range {} was deleted", job.range.value));
   }
   if (row->serial == job.serial && row->order.kind != sharding::RangeOrder::Kind::kNone) return;
-  if (row->decision.text.ends_with(taken_back_mark(entry.ids.back())))
+  if (row->decision.text.ends_with(cancelled_job_suffix(entry.ids.back())))
     return job.end(row->decision.by_operator ? Job::State::kCancelled : Job::State::kFailed, row->decision.text);
   if (merges && row->order.merges() && row->order.other == entry.order.other) {
     job.serial = row->serial;
@@ -122,7 +122,7 @@ std::vector<Job> JobHistory::ended() const {
 }
 
 // A warning may follow the description of the order, after a semicolon.
-std::optional<Job> JobHistory::granted(std::string_view effect, uint64_t after) const {
+std::optional<Job> JobHistory::find_by_effect(std::string_view effect, uint64_t after) const {
   effect = effect.substr(0, effect.find(';'));
   const Entry* found = find_entry([&](const Entry& entry) {
     const std::string_view text = entry.job.text;

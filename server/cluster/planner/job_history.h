@@ -35,7 +35,7 @@ class JobHistory {
   uint64_t orders_seen() const { return orders_seen_; }
   // Finds the job that a grant with this description has started, among those that came after orders_seen() was
   // `after`.
-  std::optional<Job> granted(std::string_view effect, uint64_t after) const;
+  std::optional<Job> find_by_effect(std::string_view effect, uint64_t after) const;
 
  private:
   struct Entry {

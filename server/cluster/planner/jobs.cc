@@ -13,7 +13,7 @@
 namespace cairn::server {
 namespace {
 
-Job with_state(Job job) {
+Job with_blocked_state(Job job) {
   if (!job.blocked_by.empty()) job.state = Job::State::kBlocked;
   return job;
 }
@@ -26,7 +26,7 @@ Job decommission_progress(const NodeRecord& node, const PlannerFacts& facts) {
   job.total = std::max(held, node.leaves_with);
   job.done = job.total - held;
   job.blocked_by = blocking_reasons(node.id, facts);
-  return with_state(std::move(job));
+  return with_blocked_state(std::move(job));
 }
 
 Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Directory& directory) {
@@ -41,7 +41,7 @@ Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Dir
           .total = IndexRecord::kBuilt,
           .keyspace = keyspace};
   if (!index.failure.empty()) job.blocked_by = {"two keys have the same unique value, and FT.INFO names them"};
-  return with_state(std::move(job));
+  return with_blocked_state(std::move(job));
 }
 
 Job job_of_recovery(const PlannerFacts& facts) {
@@ -52,7 +52,7 @@ Job job_of_recovery(const PlannerFacts& facts) {
     if (!facts.given_up->contains(id) && !facts.reaches(id))
       job.blocked_by.push_back(fmt::format("node {} does not answer", id.value));
   }
-  return with_state(std::move(job));
+  return with_blocked_state(std::move(job));
 }
 
 Job job_of_ended_backup(const BackupCatalog::Ended& ended) {
@@ -123,7 +123,7 @@ std::string job_id(RangeId range, uint64_t serial) { return fmt::format("range-{
 
 std::string decommission_id(NodeId node) { return fmt::format("decommission-{}", node.value); }
 
-std::string taken_back_mark(std::string_view job) { return fmt::format(" ({} is taken back)", job); }
+std::string cancelled_job_suffix(std::string_view job) { return fmt::format(" ({} is taken back)", job); }
 
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
   const Directory& directory = *facts.directory;
@@ -136,7 +136,7 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
     const sharding::RangeDescriptor& row = *directory.find_range(range);
     Job job = job_of_order(row);
     job.blocked_by = blocking_reasons(row, facts);
-    jobs.push_back(with_state(std::move(job)));
+    jobs.push_back(with_blocked_state(std::move(job)));
   }
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
@@ -165,7 +165,7 @@ std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& 
   return jobs;
 }
 
-Result<Request> cancellation(const Job& job) {
+Result<Request> cancellation_request_for(const Job& job) {
   const auto refuse = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
   if (job.kind == Job::Kind::kDecommission && job.state == Job::State::kDone) {
     return refuse(fmt::format("it is too late: node {} has left. Its machine can join again with an empty directory",

@@ -73,7 +73,7 @@ std::string_view to_string(Job::State state);
 std::string job_id(RangeId range, uint64_t serial);
 std::string decommission_id(NodeId node);
 // Returns the suffix for the description of a planned move that replaces, and so cancels, the given job.
-std::string taken_back_mark(std::string_view job);
+std::string cancelled_job_suffix(std::string_view job);
 
 // These describe a job that runs, without its progress and without what blocks it.
 Job job_of_order(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
@@ -88,6 +88,6 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
 std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& given_up);
 
 // The request to the leader of the system range that cancels a job. An error says why no request does.
-Result<Request> cancellation(const Job& job);
+Result<Request> cancellation_request_for(const Job& job);
 
 }  // namespace cairn::server

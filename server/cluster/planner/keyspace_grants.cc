@@ -322,7 +322,7 @@ class KeyspaceGrant {
   RangeChangeOrders edits_;
 };
 
-std::map<KeyspaceId, std::vector<std::string>> fences_of(const Directory& directory) {
+std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const Directory& directory) {
   std::map<KeyspaceId, std::vector<std::string>> fences;
   for (const auto& [id, record] : directory.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {
@@ -360,7 +360,7 @@ std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wan
   return std::nullopt;
 }
 
-Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts) {
+Result<DirectoryChange> plan_keyspace_request(const Request& request, const PlannerFacts& facts) {
   auto wanted = KeyspaceRecord::decode(request.text);
   if (!wanted) return objection("the leader of the system range cannot read this keyspace");
   KeyspaceGrant grant(facts, std::move(*wanted), request.serial);
@@ -368,7 +368,7 @@ Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFact
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
 }
 
-Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& directory) {
+Result<DirectoryChange> plan_size_limit_change(const Request& request, const Directory& directory) {
   const KeyspaceId id{static_cast<uint32_t>(request.slot)};
   const auto wanted = SizeLimitChange::decode(request.text);
   if (!wanted) return objection("the leader of the system range cannot read this size limit");
@@ -388,7 +388,7 @@ Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& 
   return change;
 }
 
-Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts) {
+Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kVacanciesLevel)
     return objection("the number {} gets no keyspace automatically", number);
@@ -410,8 +410,8 @@ Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts)
   return KeyspaceGrant(facts, std::move(record)).create();
 }
 
-void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
-  auto fences = fences_of(directory);
+void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits) {
+  auto fences = fenced_prefixes_by_keyspace(directory);
   auto under_way = static_cast<size_t>(std::ranges::count_if(
       directory.with_orders(), [&](RangeId id) { return directory.find_range(id)->order.fences; }));
   for (const auto& [id, row] : directory.ranges()) {
@@ -426,7 +426,7 @@ void follow_rules(const Directory& directory, RangeChangeOrders& edits) {
 }
 
 bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
-  const std::vector<std::string> wanted = fences_of(directory)[keyspace];
+  const std::vector<std::string> wanted = fenced_prefixes_by_keyspace(directory)[keyspace];
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
     return row.fenced == wanted && row.feed == directory.feed(keyspace) && !row.order.fences;
@@ -443,7 +443,8 @@ std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& 
   return std::nullopt;
 }
 
-DirectoryChange conclude_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule, bool found) {
+DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule,
+                                            bool found) {
   KeyspaceRecord record = directory.keyspace(keyspace);
   const auto known = std::ranges::find(record.rules, rule);
   if (known == record.rules.end()) return {};

@@ -30,17 +30,17 @@ struct KeyspaceMistake {
 std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wanted);
 Result<void> check_prefix(std::string_view prefix);  // Checks only the length.
 
-// As grant(), for the requests that name a keyspace.
-Result<DirectoryChange> grant_keyspace(const Request& request, const PlannerFacts& facts);
+// As plan_operator_request(), for the requests that name a keyspace.
+Result<DirectoryChange> plan_keyspace_request(const Request& request, const PlannerFacts& facts);
 // Changes the size limit of a keyspace, also of `default`, and nothing else (Request::Kind::kLimitKeyspace).
-Result<DirectoryChange> limit_keyspace(const Request& request, const Directory& directory);
+Result<DirectoryChange> plan_size_limit_change(const Request& request, const Directory& directory);
 // Creates a keyspace for a database number that has none (Request::Kind::kFillVacancy). The change is empty if the
 // number has one.
-Result<DirectoryChange> fill_vacancy(uint64_t number, const PlannerFacts& facts);
+Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts);
 
 // Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
 // or whose indexes or feed differ from those of its keyspace.
-void follow_rules(const Directory& directory, RangeChangeOrders& edits);
+void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits);
 // Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces, and
 // have its feed.
 bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace);
@@ -48,6 +48,7 @@ bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace);
 std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);
 // Ends the search for a prefix rule. If a key was `found` in the old keyspace, the rule is dropped. Otherwise it gets
 // its next state.
-DirectoryChange conclude_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule, bool found);
+DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule,
+                                            bool found);
 
 }  // namespace cairn::server

@@ -25,8 +25,9 @@ HealthMessage unknown_zone_note(std::string_view keyspace, std::string_view zone
 }
 
 // Returns the cause and the remedy for a range that is led outside of the zone.
-std::pair<std::string_view, std::string_view> obstacle_in(const PlannerFacts& facts,
-                                                          const sharding::RangeDescriptor& row, std::string_view zone) {
+std::pair<std::string_view, std::string_view> why_leader_is_outside_zone(const PlannerFacts& facts,
+                                                                         const sharding::RangeDescriptor& row,
+                                                                         std::string_view zone) {
   const auto can_lead_there = [&](const auto& entry) {
     return is_in_zone(facts, entry.first, zone) && facts.can_lead(entry.first);
   };
@@ -41,7 +42,8 @@ std::pair<std::string_view, std::string_view> obstacle_in(const PlannerFacts& fa
           "It does so when its node has been healthy for a few seconds, and the replica has caught up."};
 }
 
-std::optional<HealthMessage> unmet_note(const PlannerFacts& facts, KeyspaceId id, const KeyspaceRecord& record) {
+std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts, KeyspaceId id,
+                                                       const KeyspaceRecord& record) {
   const Directory& directory = *facts.directory;
   const std::string name = is_default(id) ? "default" : record.name;
   for (const std::string& zone : record.leader_zones) {
@@ -59,7 +61,7 @@ std::optional<HealthMessage> unmet_note(const PlannerFacts& facts, KeyspaceId id
     if (elsewhere++ == 0) example = &row;
   }
   if (example == nullptr) return std::nullopt;
-  const auto [cause, remedy] = obstacle_in(facts, *example, zone);
+  const auto [cause, remedy] = why_leader_is_outside_zone(facts, *example, zone);
   return HealthMessage{
       kUnmetName, false,
       fmt::format("keyspace {} wants leaders in the zone {}, and has {} of {} elsewhere; for range {}, {}", name,
@@ -72,7 +74,7 @@ std::vector<HealthMessage> leader_zone_notes(const PlannerFacts& facts) {
   std::vector<HealthMessage> notes;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
     if (record.leader_zones.empty()) continue;
-    if (auto note = unmet_note(facts, id, record)) notes.push_back(std::move(*note));
+    if (auto note = unmet_leader_zone_message(facts, id, record)) notes.push_back(std::move(*note));
   }
   return notes;
 }

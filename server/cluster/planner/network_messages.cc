@@ -13,12 +13,15 @@ using Contact = PeerReport::Contact;
 constexpr size_t kLinksToldMax = 3;
 constexpr Duration kSlowSilenceMax = 10 * kSecond;
 
-bool rejects(const HealthView::Node& node) { return node.contact == Contact::kRejected && !node.given_up; }
+bool rejects_our_connections(const HealthView::Node& node) {
+  return node.contact == Contact::kRejected && !node.given_up;
+}
 
 // A node that reaches nobody and is refused by several has the wrong secret itself.
 bool is_rejected_itself(const HealthView& view) {
   const auto is_peer_reached = [&](const HealthView::Node& node) { return node.id != view.self && node.reachable; };
-  return std::ranges::count_if(view.nodes, rejects) > 1 && std::ranges::none_of(view.nodes, is_peer_reached);
+  return std::ranges::count_if(view.nodes, rejects_our_connections) > 1 &&
+         std::ranges::none_of(view.nodes, is_peer_reached);
 }
 
 std::string_view cause_of(Contact contact) {
@@ -30,7 +33,7 @@ std::string_view cause_of(Contact contact) {
 }
 
 // Returns the locally observed cause of lost contact with `node`. If that is this node, any peer's cause is used.
-std::string_view cause_seen(const HealthView& view, const HealthView::Node& node) {
+std::string_view observed_cause_of_disconnect(const HealthView& view, const HealthView::Node& node) {
   if (node.id != view.self) return cause_of(node.contact);
   const auto has_cause = [](const HealthView::Node& peer) { return !cause_of(peer.contact).empty(); };
   const auto peer = std::ranges::find_if(view.nodes, has_cause);
@@ -51,7 +54,7 @@ void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages
     return;
   }
   for (const HealthView::Node& node : view.nodes) {
-    if (!rejects(node)) continue;
+    if (!rejects_our_connections(node)) continue;
     messages.push_back(
         {"node_rejects",
          false,
@@ -78,12 +81,12 @@ void add_faulty_node(const HealthView& view, const HealthView::Node& node, std::
                         "Its log says why it exits. Other nodes lead its ranges until it has run for some seconds.",
                         {node.id}});
   } else if (node.ailment == Ailment::kBroken && !hangs) {
-    messages.push_back(
-        {"node_cut_off",
-         false,
-         fmt::format("{} runs, but is cut off from most other nodes{}", view.name_of(node.id), cause_seen(view, node)),
-         kBrokenHint,
-         {node.id}});
+    messages.push_back({"node_cut_off",
+                        false,
+                        fmt::format("{} runs, but is cut off from most other nodes{}", view.name_of(node.id),
+                                    observed_cause_of_disconnect(view, node)),
+                        kBrokenHint,
+                        {node.id}});
   }
 }
 
@@ -115,7 +118,7 @@ bool is_healthy_node(const HealthView::Node* node) {
 
 // Whether this node knows the link reports of most nodes. It does not if its own network is faulty, it has just
 // started, or it reaches few peers.
-bool has_overview(const HealthView& view) {
+bool knows_most_link_reports(const HealthView& view) {
   const auto members = std::ranges::count(view.nodes, false, &HealthView::Node::given_up);
   const auto well =
       std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_healthy_node(&node); });
@@ -125,7 +128,7 @@ bool has_overview(const HealthView& view) {
 // A node that is at one end of several blocked connections is blamed alone. A node without an overview may know only
 // one of them, and would blame its healthy end too.
 void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>& messages) {
-  if (!has_overview(view)) return;
+  if (!knows_most_link_reports(view)) return;
   std::set<NetworkDiagnosis::Link> links;
   std::map<NodeId, size_t> ends;
   for (const HealthView::Node& node : view.nodes) {
@@ -170,7 +173,7 @@ std::vector<HealthMessage> network_messages(const HealthView& view) {
 }
 
 bool explains_silence(const HealthView& view, const HealthView::Node& node) {
-  if (rejects(node) || node.ailment != Ailment::kNone) return true;
+  if (rejects_our_connections(node) || node.ailment != Ailment::kNone) return true;
   const HealthView::Node* self = view.find(view.self);
   if (self == nullptr || self->ailment == Ailment::kNone) return false;
   // A slow node that has long reached nobody cannot tell whether the others still run.

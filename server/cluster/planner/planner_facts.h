@@ -84,7 +84,7 @@ struct PlannerFacts {
   // Classifies the keyspace's recent workload. None: the cluster's format level is too low for ranges to report it.
   std::optional<WorkloadHistory::Verdict> traffic_of(KeyspaceId keyspace) const {
     if (traffic == nullptr || directory->level() < kCrossingMergesLevel) return std::nullopt;
-    return traffic->judge(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);
+    return traffic->classify_workload(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);
   }
 };
 

@@ -33,7 +33,7 @@ bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lo
 
 // Whether the node has joined but has no replica yet, not even of the system range. Such a node cannot learn of a
 // recovery.
-bool is_newcomer(NodeId node, const PlannerFacts& facts) {
+bool has_no_replica_yet(NodeId node, const PlannerFacts& facts) {
   return facts.group0 != nullptr && facts.group0->configuration.find(node) == nullptr &&
          std::ranges::none_of(facts.directory->ranges(),
                               [&](const auto& range) { return range.second.replica_on(node).value != 0; });
@@ -41,7 +41,7 @@ bool is_newcomer(NodeId node, const PlannerFacts& facts) {
 
 // Whether the surviving replicas' view of a range (`shape`) differs from its stored descriptor in a way that no
 // ordinary order could reconcile.
-bool contradicts(const RangeDescriptor& shape, const RangeDescriptor* row) {
+bool contradicts_stored_descriptor(const RangeDescriptor& shape, const RangeDescriptor* row) {
   if (row == nullptr || row->generation != shape.generation || row->serial < shape.serial) return true;
   return std::ranges::any_of(shape.members,
                              [&](const auto& member) { return row->replica_on(member.first) != member.second; });
@@ -80,7 +80,7 @@ class Rebuild {
         if (state == HeldAs::kUseless || !directory_.keyspaces().contains(shape.keyspace_id)) continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
-        if (state == HeldAs::kLeads && contradicts(shape, row)) newer_.push_back(&shape);
+        if (state == HeldAs::kLeads && contradicts_stored_descriptor(shape, row)) newer_.push_back(&shape);
       }
     }
     cluster.last_range.value += kIdsSkipped;
@@ -208,7 +208,7 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   }
   Losses found;
   for (const auto& [id, record] : directory.nodes()) {
-    if (lost.contains(id) || id == facts.self || is_newcomer(id, facts)) continue;
+    if (lost.contains(id) || id == facts.self || has_no_replica_yet(id, facts)) continue;
     if (!facts.reaches(id))
       return refusal(fmt::format(
           "node {} does not answer either: start it, or name it too. If its peer address is no longer {}, start it "
@@ -234,7 +234,7 @@ bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& director
 }
 
 // Every range with a surviving voter has a leader, and none is about to split.
-bool QuorumLossPlanner::settled() const {
+bool QuorumLossPlanner::surviving_ranges_are_stable() const {
   std::set<RangeId> followed, led;
   for (const auto& [node, replicas] : held_) {
     for (const auto& [state, shape] : replicas) {
@@ -249,10 +249,10 @@ bool QuorumLossPlanner::settled() const {
 DirectoryChange QuorumLossPlanner::next(const PlannerFacts& facts) {
   std::erase_if(held_, [&](const auto& entry) { return facts.given_up->contains(entry.first); });
   for (const auto& [id, record] : facts.directory->nodes()) {
-    if (!facts.given_up->contains(id) && !held_.contains(id) && !is_newcomer(id, facts)) return {};
+    if (!facts.given_up->contains(id) && !held_.contains(id) && !has_no_replica_yet(id, facts)) return {};
   }
   all_told_at_ = std::min(all_told_at_, facts.now);
-  if (!settled() && facts.now < all_told_at_ + kElectionsAwaited) return {};
+  if (!surviving_ranges_are_stable() && facts.now < all_told_at_ + kElectionsAwaited) return {};
   all_told_at_ = kNever;
   const Held held = std::exchange(held_, {});
   return Rebuild(facts, held).run();

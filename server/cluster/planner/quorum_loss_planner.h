@@ -57,7 +57,7 @@ class QuorumLossPlanner {
   DirectoryChange next(const PlannerFacts& facts);
 
  private:
-  bool settled() const;
+  bool surviving_ranges_are_stable() const;
 
   std::map<NodeId, std::vector<SurvivingReplica>> held_;
   Instant all_told_at_ = kNever;

@@ -18,7 +18,7 @@ std::string nodes_text(const std::vector<NodeId>& nodes) {
   return text;
 }
 
-sharding::Decision RangeChangeOrders::decide(std::string what, const std::string& why) {
+sharding::Decision RangeChangeOrders::record_decision(std::string what, const std::string& why) {
   change.events.push_back(why.empty() ? std::move(what) : what + ": " + why);
   return {facts_.wall_ms, by_operator_, change.events.back()};
 }
@@ -37,19 +37,20 @@ void RangeChangeOrders::move(const RangeDescriptor& row, const std::vector<NodeI
   const std::string before = nodes_text(nodes_of(row.members)), after = nodes_text(nodes_of(next.order.members));
   const Directory& directory = *facts_.directory;
   const bool replaces = directory.with_orders().contains(row.id);
-  next.decision =
-      decide(before == after ? fmt::format("range {} stays on nodes {}", row.id.value, before)
-                             : fmt::format("range {} moves from nodes {} to {}", row.id.value, before, after),
-             replaces ? why + taken_back_mark(job_id(row.id, directory.find_range(row.id)->serial)) : why);
+  next.decision = record_decision(
+      before == after ? fmt::format("range {} stays on nodes {}", row.id.value, before)
+                      : fmt::format("range {} moves from nodes {} to {}", row.id.value, before, after),
+      replaces ? why + cancelled_job_suffix(job_id(row.id, directory.find_range(row.id)->serial)) : why);
   put(std::move(next));
 }
 
 void RangeChangeOrders::split(const RangeDescriptor& row, uint32_t slot, const std::string& key,
                               const std::string& why) {
   RangeDescriptor next = sharding::order_split(row, slot, new_id(), key);
-  next.decision = decide(fmt::format("range {} gives {} to the new range {}", row.id.value,
-                                     sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
-                         why);
+  next.decision =
+      record_decision(fmt::format("range {} gives {} to the new range {}", row.id.value,
+                                  sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
+                      why);
   put(std::move(next));
 }
 
@@ -72,8 +73,8 @@ void RangeChangeOrders::fence(const RangeDescriptor& row, const std::vector<std:
 void RangeChangeOrders::merge(const RangeDescriptor& left, const RangeDescriptor& right, const std::string& why) {
   const std::vector<NodeId> nodes = nodes_of(left.members);
   RangeDescriptor decided = right;
-  decided.decision =
-      decide(fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
+  decided.decision = record_decision(
+      fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
   if (nodes_of(right.members) == nodes) return advance_merge(left, decided);
   decided = sharding::order_move(std::move(decided), nodes);
   decided.order.other = left.id;
@@ -90,11 +91,11 @@ void RangeChangeOrders::advance_merge(const RangeDescriptor& left, const RangeDe
   put(order(right, left.id));
 }
 
-void RangeChangeOrders::prefer(const RangeDescriptor& row, NodeId node, const std::string& why) {
+void RangeChangeOrders::set_preferred_leader(const RangeDescriptor& row, NodeId node, const std::string& why) {
   RangeDescriptor next = row;
   next.preferred = node;
   const std::string_view role = consensus::is_convergent(row.keyspace_id) ? "is asked first for" : "leads";
-  next.decision = decide(fmt::format("node {} {} range {}", node.value, role, row.id.value), why);
+  next.decision = record_decision(fmt::format("node {} {} range {}", node.value, role, row.id.value), why);
   put(std::move(next));
 }
 

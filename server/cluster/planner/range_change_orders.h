@@ -19,7 +19,7 @@ class RangeChangeOrders {
   void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
   // Orders a merge. If the right range is on other nodes, it first moves to those of the left one.
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
-  void prefer(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
+  void set_preferred_leader(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
   // Gives two neighbours on the same nodes the next order of their merge: first to prepare while they serve, and then
   // to freeze. Below kPreparedMergesLevel they freeze at once. Both keep the reason that is recorded for `right`.
@@ -30,7 +30,7 @@ class RangeChangeOrders {
   DirectoryChange change;
 
  private:
-  sharding::Decision decide(std::string what, const std::string& why);
+  sharding::Decision record_decision(std::string what, const std::string& why);
 
   const PlannerFacts& facts_;
   const bool by_operator_;

@@ -155,7 +155,7 @@ std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, Keys
 
 // Stores in the system range which keyspaces get multi-slot commands. Their ranges split at a larger size, and that
 // must survive a restart of all nodes.
-void record_crossing(const PlannerFacts& facts, DirectoryChange& change) {
+void record_multi_slot_keyspaces(const PlannerFacts& facts, DirectoryChange& change) {
   std::set<KeyspaceId> crossing;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
     if (const auto verdict = facts.traffic_of(id); verdict && verdict->traffic.crosses) crossing.insert(id);
@@ -193,7 +193,7 @@ void issue_order(const sharding::Order& order, const PlannerFacts& facts, RangeC
     case sharding::Order::Kind::kSplit:
       return edits.split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "", order.reason);
     case sharding::Order::Kind::kMerge: return edits.merge(*facts.directory->find_range(order.left), row, order.reason);
-    case sharding::Order::Kind::kLead: return edits.prefer(row, order.nodes.front(), order.reason);
+    case sharding::Order::Kind::kLead: return edits.set_preferred_leader(row, order.nodes.front(), order.reason);
   }
 }
 
@@ -209,7 +209,7 @@ RangeDirector::Progress& RangeDirector::progress_of(RangeId range, uint64_t seri
   return progress;
 }
 
-void RangeDirector::carried_out(const Request& report) {
+void RangeDirector::record_order_completion(const Request& report) {
   Progress& progress = progress_of(report.range, report.serial);
   if (progress.serial == report.serial) progress.done[report.node] = report.position;
 }
@@ -339,9 +339,9 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
   if (!plan_is_due(facts, cluster.nodes)) return {};
   plan_removal_of_lost_nodes(directory, edits);
   if (edits.change.empty()) renew_feeds(facts, edits.change);
-  if (edits.change.empty()) follow_rules(directory, edits);
+  if (edits.change.empty()) propagate_keyspace_rules_to_ranges(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
-  record_crossing(facts, edits.change);
+  record_multi_slot_keyspaces(facts, edits.change);
   std::erase_if(merge_pauses_, [&](const auto& pause) { return directory.find_range(pause.first) == nullptr; });
   for (auto& [keyspace, ranges] : range_conditions(facts)) {
     for (sharding::RangeCondition& range : ranges) {

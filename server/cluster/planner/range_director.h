@@ -17,7 +17,7 @@ class RangeChangeOrders;
 
 class RangeDirector {
  public:
-  void carried_out(const Request& report);
+  void record_order_completion(const Request& report);
   DirectoryChange next(const PlannerFacts& facts);  // An empty change means that there is nothing to do now.
 
  private:

@@ -64,8 +64,8 @@ bool WorkloadHistory::mostly_crosses(const History& history) {
          kMostlySecondsMin;
 }
 
-WorkloadHistory::Verdict WorkloadHistory::judge(KeyspaceId keyspace, bool recorded,
-                                                const config::NodeSettings& settings, Instant now) const {
+WorkloadHistory::Verdict WorkloadHistory::classify_workload(KeyspaceId keyspace, bool recorded,
+                                                            const config::NodeSettings& settings, Instant now) const {
   const auto found = histories_.find(keyspace);
   if (found == histories_.end()) return {.traffic = {.crosses = recorded}};
   const History& history = found->second;

@@ -36,7 +36,8 @@ class WorkloadHistory {
   // Classifies the keyspace's workload. `recorded` says that the cluster's metadata lists the keyspace as having
   // commands on several slots. That is trusted until this node has watched the keyspace for the settle time, so that a
   // restart of all nodes does not split a large range.
-  Verdict judge(KeyspaceId keyspace, bool recorded, const config::NodeSettings& settings, Instant now) const;
+  Verdict classify_workload(KeyspaceId keyspace, bool recorded, const config::NodeSettings& settings,
+                            Instant now) const;
 
  private:
   struct Counts {

@@ -202,7 +202,7 @@ bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const 
   return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
 }
 
-void NetworkDiagnosis::update_briefing(Instant now, NodeId self, bool all_have_told) {
+void NetworkDiagnosis::track_initial_link_reports(Instant now, NodeId self, bool all_have_told) {
   CAIRN_ASSERT(self.value != 0);
   self_ = self;
   if (!briefing_since_) briefing_since_ = now;

@@ -56,7 +56,7 @@ class NetworkDiagnosis {
   // A node that has just started knows nothing of earlier faults, and has link reports from only a few peers. It is
   // *briefed* once every member has reported its links, or has had the time to. Call this after each update(), as soon
   // as the members are known.
-  void update_briefing(Instant now, NodeId self, bool all_have_told);
+  void track_initial_link_reports(Instant now, NodeId self, bool all_have_told);
   bool briefed() const { return briefed_at_.has_value(); }
   // Whether a node that was briefed just now has signs that this other node, or this link between two others, is
   // faulty. The fault may have lasted for long, although this node has not yet had the time to confirm it.

@@ -28,7 +28,7 @@ bool has_working_admin(const AccessSettings& access) {
   return access.node.admin_token || !has_roles(access.users) || std::ranges::any_of(access.users.users(), can_log_in);
 }
 
-Result<void> check_graded_locks(const NodeLocks& before, const NodeLocks& after) {
+Result<void> check_defaults_keep_protection(const NodeLocks& before, const NodeLocks& after) {
   for (size_t i = 0; i < std::min(before.graded.size(), after.graded.size()); ++i) {
     const NodeLocks::Graded& lock = after.graded[i];
     if (lock.stated || lock.strength >= before.graded[i].strength) continue;
@@ -40,8 +40,8 @@ Result<void> check_graded_locks(const NodeLocks& before, const NodeLocks& after)
 }
 
 // Reports settings that protect nothing: when a setting loses its effect, and when an unused password is changed.
-Result<void> check_idle_settings(const AccessSettings& before, const AccessSettings& after, const Intent& intent,
-                                 Words& remarks) {
+Result<void> check_ineffective_settings(const AccessSettings& before, const AccessSettings& after, const Intent& intent,
+                                        Words& remarks) {
   const std::vector<IdleSetting> known = idle_settings(before);
   const bool new_password = before.node.requirepass != after.node.requirepass ||
                             before.node.requirepass_second != after.node.requirepass_second;
@@ -107,8 +107,8 @@ Result<std::vector<std::string>> check_access_change(const AccessSettings& befor
         "there would be roles, but neither an admin who can log in nor admin.token. An admin must be on, and have a "
         "password, a token that does not expire, or logins by certificate");
   }
-  CAIRN_TRY_VOID(check_graded_locks(before.node, after.node));
-  CAIRN_TRY_VOID(check_idle_settings(before, after, intent, remarks));
+  CAIRN_TRY_VOID(check_defaults_keep_protection(before.node, after.node));
+  CAIRN_TRY_VOID(check_ineffective_settings(before, after, intent, remarks));
   return remarks;
 }
 

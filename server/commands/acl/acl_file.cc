@@ -68,7 +68,7 @@ bool is_directive(const Words& words) {
 }
 
 // A file without any of these is an ACL file, in which every line names a user.
-bool marks_configuration(std::string_view name) {
+bool is_common_redis_conf_directive(std::string_view name) {
   constexpr auto kUsual = std::to_array<std::string_view>(
       {"acl-pubsub-default", "aclfile",     "appendonly", "bind",    "cluster-enabled", "daemonize", "databases",
        "dbfilename",         "dir",         "include",    "logfile", "loglevel",        "maxmemory", "port",
@@ -76,7 +76,7 @@ bool marks_configuration(std::string_view name) {
   return std::ranges::count(kUsual, name) != 0;
 }
 
-std::string_view note_on_directive(std::string_view name) {
+std::string_view skipped_directive_warning(std::string_view name) {
   if (name == "requirepass") return "requirepass is not imported: it is a key of each node's configuration";
   if (name == "aclfile") return "the aclfile is not read: import that file";
   return name == "include" ? "the included file is not read" : "";
@@ -127,10 +127,10 @@ Result<AclFile> AclFile::parse(std::string_view text) {
       continue;
     }
     if (!is_directive(words)) return line_error(number, kStrangeLine);
-    is_configuration = is_configuration || marks_configuration(name);
+    is_configuration = is_configuration || is_common_redis_conf_directive(name);
     if (first_other == 0) first_other = number;
     if (name == "acl-pubsub-default") all_channels = ascii_lower(words[1]).contains("allchannels");
-    if (const std::string_view note = note_on_directive(name); !note.empty())
+    if (const std::string_view note = skipped_directive_warning(name); !note.empty())
       file.notes.push_back(fmt::format("line {}: {}", number, note));
   }
   if (first_other != 0 && !is_configuration) return line_error(first_other, kStrangeLine);

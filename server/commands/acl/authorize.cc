@@ -87,7 +87,7 @@ class Hearing {
   }
 
   bool keys() {
-    const uint8_t first = needs_.by_arguments ? need_by_arguments(command_) : needs_.of_first_key;
+    const uint8_t first = needs_.by_arguments ? key_access_from_arguments(command_) : needs_.of_first_key;
     bool allowed = true;
     for_each_key(needs_.keys, argv_, [&](std::string_view key) {
       if (!allowed) return;
@@ -152,8 +152,8 @@ class Hearing {
   size_t place_ = 0;
 };
 
-std::optional<Denial> authorize_single_command(Selectors selectors, const Invocation& command,
-                                               const AccessContext& context) {
+std::optional<Denial> find_single_command_denial(Selectors selectors, const Invocation& command,
+                                                 const AccessContext& context) {
   std::optional<Hearing> closest;
   for (const Selector& selector : selectors) {
     Hearing hearing(selector, command, context);
@@ -180,13 +180,13 @@ std::string unknown_index_error(std::string_view command, std::string_view index
   if (command != "FT.SEARCH" && command != "FT.AGGREGATE" && command != "FT.PROFILE" &&
       !command.starts_with("FT.EXPLAIN"))
     return std::string(kNoSuchIndex);
-  const std::string quoted = cited(index);
+  const std::string quoted = quote_for_error(index);
   return fmt::format("{}; {}: no such index", kNoSuchIndex, std::string_view(quoted).substr(1, quoted.size() - 2));
 }
 
-std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context) {
+std::optional<Denial> find_denial(Selectors selectors, const Invocation& command, const AccessContext& context) {
   for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {
-    if (std::optional<Denial> denial = authorize_single_command(selectors, next, context)) return denial;
+    if (std::optional<Denial> denial = find_single_command_denial(selectors, next, context)) return denial;
     if (next.spec->session != SessionCommand::kWith) break;
   }
   return std::nullopt;

@@ -19,7 +19,7 @@ struct Denial {
     kChannel,
     kSortPattern,   // A pattern of SORT is denied. `object` is BY or GET.
     kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
-    kLogin,         // A login has failed. authorize() never gives this reason.
+    kLogin,         // A login has failed. find_denial() never gives this reason.
   };
   Reason reason = Reason::kCommand;
   std::string object;  // What was denied: the name of the command, the key, and so on.
@@ -32,7 +32,7 @@ struct Denial {
   std::string_view reason_name() const;  // The reason as ACL LOG shows it.
 };
 
-// What authorize() needs to know beyond a command's words: the databases of its keys, and the indexes.
+// What find_denial() needs to know beyond a command's words: the databases of its keys, and the indexes.
 class AccessContext {
  public:
   explicit AccessContext(uint32_t selected) : selected_(selected) {}
@@ -52,7 +52,7 @@ class AccessContext {
 
 // Returns why the command is denied, or nothing if one selector allows it. Prefixes such as CAIRN.WITH are judged with
 // the command behind them. A command that is unknown, or has the wrong number of arguments, is never denied here.
-std::optional<Denial> authorize(Selectors selectors, const Invocation& command, const AccessContext& context);
+std::optional<Denial> find_denial(Selectors selectors, const Invocation& command, const AccessContext& context);
 
 // Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.
 std::string_view index_named_by(std::string_view command, Argv argv);

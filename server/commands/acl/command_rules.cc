@@ -12,7 +12,7 @@ namespace {
 constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
 
 // A build below kForeignRulesLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
-Result<void> check_foreign_name(std::string_view name, uint32_t level) {
+Result<void> check_unimplemented_name_in_rule(std::string_view name, uint32_t level) {
   if (!is_foreign_name(name, level < kDocumentsLevel || level == kStoredRules)) return rule_error(kUnknownName);
   if (level >= kForeignRulesLevel) return {};
   return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
@@ -40,7 +40,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
   }
   if (name.starts_with('@')) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
-    if (!category) CAIRN_TRY_VOID(check_foreign_name(name, level));
+    if (!category) CAIRN_TRY_VOID(check_unimplemented_name_in_rule(name, level));
     if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kForeignRulesLevel)
       return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
     static const std::vector<Invocation> all = with_subcommands(command_table());
@@ -51,7 +51,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
   } else if (const Result<void> applied = apply_named(name, allowed, level); !applied) {
     return applied;
   }
-  remember(lower);
+  append_and_simplify_rules(lower);
   return {};
 }
 
@@ -74,7 +74,7 @@ Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint
     }
     command = find(name);
   }
-  if (command.spec == nullptr) return check_foreign_name(name, level);
+  if (command.spec == nullptr) return check_unimplemented_name_in_rule(name, level);
   set(command, allowed);
   return {};
 }
@@ -88,7 +88,7 @@ void CommandRules::set(const Invocation& command, bool allowed) {
 }
 
 // A rule makes the earlier ones of its name needless. Leading rules that change nothing go too.
-void CommandRules::remember(const std::string& rule) {
+void CommandRules::append_and_simplify_rules(const std::string& rule) {
   const std::string name = rule.substr(1), below = name + "|";
   const bool of_category = name.starts_with('@'), nested = name.contains('|');
   std::erase_if(rules_, [&](std::string_view earlier) {
@@ -99,7 +99,7 @@ void CommandRules::remember(const std::string& rule) {
   rules_.erase(rules_.begin(), std::ranges::find_if(rules_, changes));
 }
 
-bool CommandRules::allows_first(const Invocation& command) const {
+bool CommandRules::allows_first_argument(const Invocation& command) const {
   const auto found = first_arguments_.find(number_of(command));
   return found != first_arguments_.end() && command.argv.size() > 1 &&
          std::ranges::any_of(found->second, [&](const std::string& first) {

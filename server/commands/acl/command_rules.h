@@ -31,15 +31,17 @@ class CommandRules {
   // holds if a later build gets that command.
   Result<void> apply(std::string_view rule, uint32_t level);
 
-  bool allows(const Invocation& command) const { return allowed_[number_of(command)] || allows_first(command); }
+  bool allows(const Invocation& command) const {
+    return allowed_[number_of(command)] || allows_first_argument(command);
+  }
   bool allows_all() const { return from_all_ && allowed_.all(); }
   std::vector<std::string> words() const;
 
  private:
-  bool allows_first(const Invocation& command) const;
+  bool allows_first_argument(const Invocation& command) const;
   Result<void> apply_named(std::string_view name, bool allowed, uint32_t level);
   void set(const Invocation& command, bool allowed);
-  void remember(const std::string& rule);
+  void append_and_simplify_rules(const std::string& rule);
 
   bool from_all_ = false;
   std::vector<std::string> rules_;  // The rules since the last +@all or -@all, in lower case.

@@ -9,7 +9,7 @@
 namespace cairn::server::acl {
 namespace {
 
-uint8_t need_of_flags(std::string_view flags) {
+uint8_t key_access_from_flags(std::string_view flags) {
   const bool writes = flags.contains("insert") || flags.contains("update") || flags.contains("delete");
   return static_cast<uint8_t>((flags.contains("access") ? kReads : kNames) | (writes ? kWrites : kNames));
 }
@@ -21,7 +21,7 @@ RequiredPermissions::Channels channels_of(const CommandSpec& spec) {
                                             : RequiredPermissions::Channels::kNone;
 }
 
-RequiredPermissions::Unnamed unnamed_of(const CommandSpec& spec) {
+RequiredPermissions::Unnamed implicit_keys_of(const CommandSpec& spec) {
   using enum RequiredPermissions::Unnamed;
   if (reads_by_pattern(spec)) return kSortPatterns;
   if (spec.session == SessionCommand::kImport || (spec.flags & kExports) != 0) return kAllKeys;
@@ -45,21 +45,21 @@ RequiredPermissions::Databases databases_of(const Invocation& command) {
   return of_slot || spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk ? kSelected : kNone;
 }
 
-RequiredPermissions derive_needs(const Invocation& command) {
+RequiredPermissions derive_permissions(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   RequiredPermissions needs{command.subcommand != nullptr ? key_positions(*command.subcommand) : key_positions(spec)};
   const std::string_view flags = needs.keys.flags;
   if (flags == "not_key") needs.keys = {};
-  needs.of_first_key = need_of_flags(flags.substr(0, flags.find('|')));
-  needs.of_other_keys = need_of_flags(flags.substr(flags.rfind('|') + 1));
+  needs.of_first_key = key_access_from_flags(flags.substr(0, flags.find('|')));
+  needs.of_other_keys = key_access_from_flags(flags.substr(flags.rfind('|') + 1));
   needs.by_arguments = flags.contains("variable_flags") || (spec.flags & kCompares) != 0;
   needs.channels = channels_of(spec);
-  needs.unnamed = unnamed_of(spec);
+  needs.unnamed = implicit_keys_of(spec);
   needs.databases = databases_of(command);
   return needs;
 }
 
-uint8_t need_of_bitfield(Argv argv) {
+uint8_t key_access_of_bitfield(Argv argv) {
   for (size_t at = 2; at < argv.size(); ++at) {
     const size_t arguments = equals_ignoring_case(argv[at], "GET")        ? 2
                              : equals_ignoring_case(argv[at], "OVERFLOW") ? 1
@@ -76,14 +76,14 @@ const RequiredPermissions& permissions_for(const Invocation& command) {
     const std::vector<Invocation> commands = with_subcommands(command_table());
     CAIRN_ASSERT(commands.size() <= kCommandsMax);
     std::vector<RequiredPermissions> derived(commands.size());
-    for (const Invocation& one : commands) derived.at(number_of(one)) = derive_needs(one);
+    for (const Invocation& one : commands) derived.at(number_of(one)) = derive_permissions(one);
     return derived;
   }();
   return all[number_of(command)];
 }
 
-uint8_t need_by_arguments(const Invocation& command) {
-  if ((command.spec->categories & kAclBitmap) != 0) return need_of_bitfield(command.argv);
+uint8_t key_access_from_arguments(const Invocation& command) {
+  if ((command.spec->categories & kAclBitmap) != 0) return key_access_of_bitfield(command.argv);
   if ((command.spec->flags & kCompares) != 0) return command.argv.size() == 2 ? kWrites : kReadsAndWrites;
   const auto reads = [](std::string_view word) {
     return equals_ignoring_case(word, "GET") || equals_ignoring_case(word.substr(0, 2), "IF");

@@ -18,7 +18,7 @@ struct RequiredPermissions {
 
   KeyPositions keys;
   uint8_t of_first_key = kNames, of_other_keys = kNames;
-  bool by_arguments = false;  // need_by_arguments() decides, in place of `of_first_key` and `of_other_keys`.
+  bool by_arguments = false;  // key_access_from_arguments() decides, in place of `of_first_key` and `of_other_keys`.
   Channels channels = Channels::kNone;
   Unnamed unnamed = Unnamed::kNone;
   Databases databases = Databases::kNone;  // The databases that the command needs besides those of its keys.
@@ -26,7 +26,7 @@ struct RequiredPermissions {
 
 const RequiredPermissions& permissions_for(const Invocation& command);
 // The Need bits of SET, BITFIELD, DELEX or DELIFEQ, which depend on the options.
-uint8_t need_by_arguments(const Invocation& command);
+uint8_t key_access_from_arguments(const Invocation& command);
 
 // The prefix that all keys from `start` up to, but without, `end` share. The bounds are those of CAIRN.RANGE.
 std::string_view prefix_of_interval(std::string_view start, std::string_view end);

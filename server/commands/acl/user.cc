@@ -25,7 +25,9 @@ Result<Selector> parse_selector(std::string_view rules, uint32_t level) {
   return selector;
 }
 
-std::string_view shown(std::string_view rule) { return rule.substr(0, std::min(rule.find('\0'), kQuotedRuleMax)); }
+std::string_view truncate_rule_for_error(std::string_view rule) {
+  return rule.substr(0, std::min(rule.find('\0'), kQuotedRuleMax));
+}
 }  // namespace
 
 std::string_view to_string(Role role) { return kRoleNames.at(static_cast<size_t>(role)); }
@@ -64,11 +66,12 @@ Result<void> User::apply(Argv rules, uint32_t level) {
     if (rule.ends_with(')')) opening.reset();
   }
   if (opening)
-    return rule_error(fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.", shown(*opening)));
+    return rule_error(
+        fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.", truncate_rule_for_error(*opening)));
   for (const std::string& rule : whole) {
     if (const Result<void> applied = apply_one(rule, level); !applied)
-      return rule_error(
-          fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", shown(rule), applied.error().message));
+      return rule_error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", truncate_rule_for_error(rule),
+                                    applied.error().message));
   }
   return {};
 }
@@ -136,7 +139,7 @@ bool User::may_read(std::string_view key, bool in_all_databases) const {
   });
 }
 
-bool User::may_hear(std::string_view channel, bool is_pattern) const {
+bool User::may_subscribe_to(std::string_view channel, bool is_pattern) const {
   return std::ranges::any_of(selectors, [&](const Selector& one) { return one.allows_channel(channel, is_pattern); });
 }
 

@@ -62,7 +62,7 @@ struct User {
   bool accepts(std::string_view password_hash, NodePasswords node) const;
   bool unrestricted() const { return selectors.front().allows_all(); }
   bool may_read(std::string_view key, bool in_all_databases) const;
-  bool may_hear(std::string_view channel, bool is_pattern) const;
+  bool may_subscribe_to(std::string_view channel, bool is_pattern) const;
 
   Words flags(NodePasswords node) const;
   Words hashes(NodePasswords node) const;

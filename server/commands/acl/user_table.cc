@@ -44,7 +44,7 @@ User get_user(Decoder& in) {
   return user;
 }
 
-Result<void> check_editor(const UserTable::Pointer& user, Role editor) {
+Result<void> check_role_may_edit_user(const UserTable::Pointer& user, Role editor) {
   if (user == nullptr || user->role == Role::kNone || editor == Role::kAdmin) return {};
   return Error{ErrorCode::kUnsupported,
                fmt::format("NOPERM the user '{}' has a role, so only an admin may change it", user->name)};
@@ -115,7 +115,7 @@ Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor,
   for (const std::string_view rule : rules) bytes += rule.size();
   if (bytes > kBytesMax) return rule_error(fmt::format("ERR the rules have more than {} bytes", kBytesMax));
   const Pointer before = find(name);
-  if (const Result<void> allowed = check_editor(before, editor); !allowed) return allowed;
+  if (const Result<void> allowed = check_role_may_edit_user(before, editor); !allowed) return allowed;
   User user = before != nullptr ? *before : User{std::string(name), version_};
   if (const Result<void> applied = user.apply(rules, level); !applied) return applied;
   if (user.role != Role::kNone && user.no_password) return rule_error("ERR a user with a role cannot be nopass");
@@ -125,7 +125,7 @@ Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor,
 
 Result<bool> UserTable::delete_user(std::string_view name, Role editor) {
   if (name == kDefaultName) return rule_error("ERR The 'default' user cannot be removed");
-  if (const Result<void> allowed = check_editor(find(name), editor); !allowed) return allowed.error();
+  if (const Result<void> allowed = check_role_may_edit_user(find(name), editor); !allowed) return allowed.error();
   return users_.erase(std::string(name)) != 0;
 }
 

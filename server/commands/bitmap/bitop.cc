@@ -70,7 +70,8 @@ void fold_piece(BitOp op, std::string& result, std::string& seen, size_t at, std
 }
 
 // The text of a source is folded into `result`, as if zero bytes followed it.
-Answered fold(EvalContext& ctx, BitOp op, BitopResult& result, std::string& seen, std::string_view source) {
+Answered fold_source_into_result(EvalContext& ctx, BitOp op, BitopResult& result, std::string& seen,
+                                 std::string_view source) {
   KeyAccess key(ctx, source);
   if (const Answered answered = load_key(ctx, key)) return answered;
   const bool zeros_clear = op == BitOp::kAnd || op == BitOp::kAndOr || op == BitOp::kDiff;
@@ -91,7 +92,7 @@ Answered fold(EvalContext& ctx, BitOp op, BitopResult& result, std::string& seen
 }
 
 // Returns the sources that affect the result. A repeated source changes nothing, or cancels out with XOR and ONE.
-std::vector<std::string_view> counting_sources(BitOp op, Argv keys) {
+std::vector<std::string_view> sources_affecting_result(BitOp op, Argv keys) {
   std::vector<std::string_view> sorted(keys.begin(), keys.end()), counting;
   std::sort(sorted.begin(), sorted.end());
   for (auto at = sorted.begin(); at != sorted.end();) {
@@ -108,10 +109,10 @@ Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& res
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
   std::string seen(op == BitOp::kOne ? result.bytes.size() + sizeof(uint64_t) : 0, '\0');
-  for (const std::string_view source : counting_sources(of_others, sources.subspan(first_apart ? 1 : 0))) {
-    if (const Answered answered = fold(ctx, of_others, result, seen, source)) return answered;
+  for (const std::string_view source : sources_affecting_result(of_others, sources.subspan(first_apart ? 1 : 0))) {
+    if (const Answered answered = fold_source_into_result(ctx, of_others, result, seen, source)) return answered;
   }
-  return first_apart ? fold(ctx, op, result, seen, sources[0]) : std::nullopt;
+  return first_apart ? fold_source_into_result(ctx, op, result, seen, sources[0]) : std::nullopt;
 }
 
 // Sets `longest` to the length of the longest source. All missing rows are fetched together.
@@ -148,13 +149,13 @@ Answered add_stored_blocks(EvalContext& ctx, std::string_view source, std::set<u
 }
 
 // Sets up the byte ranges of a result of `length` bytes, and gives them their initial content.
-Answered begin_result(EvalContext& ctx, BitOp op, Argv sources, size_t length, BitopResult& result) {
+Answered initialize_bitop_result(EvalContext& ctx, BitOp op, Argv sources, size_t length, BitopResult& result) {
   if (length <= kStringBytesMax) {
     result.ranges = {{0, length, true}};
   } else {
     if (op == BitOp::kNot) return fail(ctx, kTooDenseForBitop);
     std::set<uint64_t> blocks{(length - 1) / kBitopBlockBytes};  // The last block gives the result its length.
-    for (const std::string_view source : counting_sources(BitOp::kOr, sources)) {
+    for (const std::string_view source : sources_affecting_result(BitOp::kOr, sources)) {
       if (const Answered answered = add_stored_blocks(ctx, source, blocks)) return answered;
     }
     for (const uint64_t block : blocks) {
@@ -204,7 +205,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   if (target_missing) return EvalStatus::kNeedsRows;
 
   BitopResult result;
-  if (const Answered answered = begin_result(ctx, op, argv.subspan(3), longest, result)) return *answered;
+  if (const Answered answered = initialize_bitop_result(ctx, op, argv.subspan(3), longest, result)) return *answered;
   if (const Answered answered = fold_sources(ctx, op, argv.subspan(3), result)) return *answered;
   KeyAccess target(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, target)) return *answered;

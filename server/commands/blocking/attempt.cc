@@ -23,7 +23,7 @@ EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view er
 }
 
 // Resolves XREAD's "$" to the newest id now, so that it keeps its meaning after a change of leader.
-EvalStatus answer_nothing(EvalContext& ctx, const Attempt& attempt) {
+EvalStatus answer_must_wait(EvalContext& ctx, const Attempt& attempt) {
   const Argv ids = attempt.argv.last(attempt.wait.keys.size());
   if (attempt.wait.takes() || std::ranges::find(ids, "$") == ids.end()) return answer_verdict(ctx, Verdict::kNothing);
   Call call(ctx, attempt.argv);
@@ -45,12 +45,12 @@ EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
   const bool nothing = reply == "_\r\n" || reply == "*-1\r\n" || reply == "$-1\r\n";
   if (!nothing && !(woken && reply.starts_with("-NOGROUP"))) return status;
   ctx.reply.rollback(start);
-  if (nothing) return answer_nothing(ctx, attempt);
+  if (nothing) return answer_must_wait(ctx, attempt);
   return answer_verdict(ctx, Verdict::kReply, "NOGROUP the consumer group this client was blocked on no longer exists");
 }
 
 // A key that has become another type is no error for a client that waits.
-EvalStatus evaluate_later_look(EvalContext& ctx, Argv argv) {
+EvalStatus evaluate_attempt_after_wake(EvalContext& ctx, Argv argv) {
   const auto attempt = Attempt::parse(argv);
   if (!attempt) return fail(ctx, kMalformedAttempt);
   KeyAccess key(ctx, attempt->wait.keys[0]);
@@ -61,22 +61,22 @@ EvalStatus evaluate_later_look(EvalContext& ctx, Argv argv) {
 }
 
 // A client that waits across ranges is not told which key has changed.
-EvalStatus look_at_each_key(EvalContext& ctx, const Attempt& attempt, std::string_view ticket) {
+EvalStatus retry_on_each_key(EvalContext& ctx, const Attempt& attempt, std::string_view ticket) {
   const size_t start = ctx.reply.size();
   for (size_t key = 0; key < attempt.wait.keys.size(); ++key) {
     ctx.reply.rollback(start);
-    std::vector<std::string_view> words = for_one_key(*attempt.spec, attempt.argv, attempt.wait, key);
+    std::vector<std::string_view> words = narrow_command_to_key(*attempt.spec, attempt.argv, attempt.wait, key);
     words.insert(words.begin(), {kWakeCommand.name, ticket});
-    const EvalStatus status = evaluate_later_look(ctx, words);
+    const EvalStatus status = evaluate_attempt_after_wake(ctx, words);
     if (status != EvalStatus::kDone || ctx.reply.buffer()[start] != static_cast<char>(Verdict::kNothing)) return status;
   }
   return EvalStatus::kDone;
 }
 
-EvalStatus evaluate_first_look(EvalContext& ctx, Argv argv) {
+EvalStatus evaluate_first_attempt(EvalContext& ctx, Argv argv) {
   const auto attempt = Attempt::parse(argv);
   if (!attempt) return fail(ctx, kMalformedAttempt);
-  return ctx.rows.across_ranges && attempt->ticket.waited ? look_at_each_key(ctx, *attempt, argv[1])
+  return ctx.rows.across_ranges && attempt->ticket.waited ? retry_on_each_key(ctx, *attempt, argv[1])
                                                           : try_command(ctx, *attempt, false);
 }
 
@@ -107,8 +107,8 @@ std::optional<Attempt> Attempt::parse(Argv argv) {
 }
 
 const CommandSpec kAttemptCommand =
-    internal_command("\x01TRY", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_first_look);
+    internal_command("\x01TRY", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_first_attempt);
 const CommandSpec kWakeCommand =
-    internal_command("\x01WAKE", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_later_look);
+    internal_command("\x01WAKE", -3, kWrite | kBlocking | kCarriesAttempt, &evaluate_attempt_after_wake);
 
 }  // namespace cairn::server

@@ -130,7 +130,7 @@ void run_info(Call& call) {
   constexpr OptionSpec kFacts[] = {{"CAPACITY"}, {"SIZE"}, {"FILTERS"}, {"ITEMS"}, {"EXPANSION"}};
   constexpr std::string_view kTitles[] = {"Capacity", "Size", "Number of filters", "Number of items inserted",
                                           "Expansion rate"};
-  if (call.argv.size() > 3) return call.reply.error("ERR unknown argument " + cited(call.argv[3]));
+  if (call.argv.size() > 3) return call.reply.error("ERR unknown argument " + quote_for_error(call.argv[3]));
   OptionReader wanted(call.argv.subspan(2), kFacts);
   const bool one = wanted.next();
   if (!wanted.error().empty()) return call.reply.error("ERR " + wanted.error());

@@ -79,7 +79,7 @@ bool Call::at_least(size_t at, int64_t least, int64_t& value, std::string_view e
   return (parse_integer(argv[at], value) && value >= least) || reject(error);
 }
 
-bool Call::negatable(size_t at, int64_t& value) {
+bool Call::parse_negatable_integer(size_t at, int64_t& value) {
   if (!integer(at, value)) return false;
   return value >= -kIntegerMax ||
          reject("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");

@@ -46,7 +46,8 @@ class Call {
   // The functions that parse an argument answer an error themselves if they return false.
   bool integer(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
   bool at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
-  bool negatable(size_t at, int64_t& value);  // Accepts every integer but the lowest, which cannot be negated.
+  bool parse_negatable_integer(size_t at,
+                               int64_t& value);  // Accepts every integer but the lowest, which cannot be negated.
   bool timeout(size_t at);  // Checks a timeout in seconds. Only the connection's node needs its value.
 
   void count(uint64_t number) { reply.integer(static_cast<int64_t>(number)); }

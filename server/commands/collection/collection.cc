@@ -56,7 +56,7 @@ PackedItems Collection::unpack() {
   return std::exchange(packed_, {});
 }
 
-bool Collection::take_conversion() {
+bool Collection::take_pending_pack_check() {
   const bool is_due = layout_ == Layout::kRows && may_pack();
   if (is_due) layout_ = Layout::kUnpacked;
   return is_due;
@@ -198,7 +198,7 @@ void Collection::discard(std::string_view prefix) {
 }
 
 // Uses prefix deletions: at most 255 for each byte position, from the first one in which `from` and `to` differ.
-void Collection::discard_passed(std::string_view from, std::string_view to) {
+void Collection::discard_rows_between(std::string_view from, std::string_view to) {
   const auto same = static_cast<size_t>(std::ranges::mismatch(from, to).in1 - from.begin());
   const bool upwards = from < to;
   for (size_t at = same; at < to.size(); ++at) {
@@ -225,7 +225,7 @@ void Collection::drop(bool keep_expiry) {
   if (!keep_expiry) expire_ms = 0;
 }
 
-void Collection::start_over() {
+void Collection::clear_rows_for_rewrite() {
   const bool was_outgrown = outgrown;
   drop(/*keep_expiry=*/true);
   outgrown = was_outgrown;
@@ -242,7 +242,7 @@ bool Collection::fits_inline() const {
   });
 }
 
-void Collection::explode() {
+void Collection::convert_inline_to_rows() {
   set_version(call_.ctx.rows.next_version(key_prefix()));
   mark_key(call_.ctx, key_prefix());
   for (const auto& [name, value] : inline_rows_) put(name, value);
@@ -252,14 +252,14 @@ void Collection::explode() {
 void Collection::reserve(uint64_t elements) {
   if (elements <= PackedItems::kItemsMax) return;
   if (layout_ == Layout::kPacked) (void)unpack();
-  if (call_.expect(WorkBudget::kRow * elements)) explode();
+  if (call_.expect(WorkBudget::kRow * elements)) convert_inline_to_rows();
 }
 
 void Collection::save(std::string_view header) {
   if (!call_.ok()) return;
   if (count == 0 && encoding_ != Encoding::kStream) return drop();
   if (!fits_inline()) {
-    explode();
+    convert_inline_to_rows();
   } else if (BulkWriter* bulk = call_.ctx.rows.bulk;
              bulk != nullptr && exists() && exploded() && bulk->outgrows_entry(row_key({}))) {
     // The changes go to a copy, which nobody sees yet.

@@ -55,7 +55,7 @@ class Collection {
   // Turns a packed collection into an empty map, and returns its items, which the caller then puts as rows.
   PackedItems unpack();
   // Returns true once for a set or sorted set that was written before the cluster could pack it.
-  bool take_conversion();
+  bool take_pending_pack_check();
   std::string_view header() const { return header_; }  // The header that the code of the type has given to save().
   Call& call() const { return call_; }
   // Charges the WorkBudget for opening this key. False: the command has to run again in the background.
@@ -78,17 +78,17 @@ class Collection {
 
   void put(std::string_view name, std::string_view value);
   void remove(std::string_view name);
-  // discard() and discard_passed() free rows without reading them. The rows stay visible until the commit, so the
+  // discard() and discard_rows_between() free rows without reading them. The rows stay visible until the commit, so the
   // caller must not read them again.
   void discard(std::string_view prefix);
   // Frees the rows that a bound of the collection has passed in moving from the prefix `from` to the prefix `to`. Both
   // prefixes have the same length.
-  void discard_passed(std::string_view from, std::string_view to);
+  void discard_rows_between(std::string_view from, std::string_view to);
 
   // Deletes the key, of any type. What is put afterwards makes a new collection.
   void drop(bool keep_expiry = false);
   // Deletes all rows at once, for a type that then puts back what stays. Expiry and encoding stay too.
-  void start_over();
+  void clear_rows_for_rewrite();
   // Says that a new collection is certain to be saved with this many elements. A large one is then not gathered in
   // memory first.
   void reserve(uint64_t elements);
@@ -122,7 +122,7 @@ class Collection {
   void send_events(std::string_view event, bool stored) const;
   bool scan_pages(const Interval& names, const Scan& how, const Visit& visit);
   bool fits_inline() const;
-  void explode();
+  void convert_inline_to_rows();
   void set_version(uint64_t version);
   std::string_view row_key(std::string_view name);
   std::string_view key_prefix() const { return {row_key_.data(), key_prefix_bytes_}; }

@@ -84,14 +84,14 @@ size_t packed_index(const PackedItems& items, Encoding encoding, std::string_vie
 }
 
 void pack_if_small(Collection& rows) {
-  if (!rows.take_conversion() || rows.count == 0 || rows.count > PackedItems::kItemsMax) return;
+  if (!rows.take_pending_pack_check() || rows.count == 0 || rows.count > PackedItems::kItemsMax) return;
   PackedItems items;
   visit_members(rows, [&](std::string_view member, std::string_view value) {
     const std::string item = std::string(value.substr(0, packed_value_bytes(rows))).append(member);
     return items.insert(packed_index(items, rows.encoding(), item), item, rows.call().ctx.rows.packed_bytes_max);
   });
   if (items.size() != rows.count || !rows.call().ok()) return;
-  rows.start_over();
+  rows.clear_rows_for_rewrite();
   rows.count = items.size();
   *rows.packed() = std::move(items);
 }
@@ -121,7 +121,7 @@ void visit_members(Collection& rows, const Collection::Visit& visit, std::string
             [&](std::string_view name, std::string_view value) { return visit(member_of_row(name), value); });
 }
 
-std::vector<uint64_t> random_places(Collection& rows, int64_t count) {
+std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count) {
   Call& call = rows.call();
   const bool repeats = count < 0 && rows.count > 0;
   const uint64_t wanted = repeats ? static_cast<uint64_t>(-count) : std::min(static_cast<uint64_t>(count), rows.count);

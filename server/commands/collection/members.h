@@ -27,7 +27,7 @@ std::optional<std::string_view> find_member(Collection& rows, std::string_view m
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
 // Returns random member indexes, each with the same chance. With a negative `count` they may repeat.
-std::vector<uint64_t> random_places(Collection& rows, int64_t count);
+std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count);
 
 // SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.
 void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);

@@ -65,7 +65,7 @@ std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv) {
   return blocks && !wait.keys.empty() ? std::optional(wait) : std::nullopt;
 }
 
-std::vector<std::string_view> for_one_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key) {
+std::vector<std::string_view> narrow_command_to_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key) {
   std::vector<std::string_view> words(argv.data(), wait.keys.data());
   Argv rest = argv.subspan(words.size() + wait.keys.size());
   if (wait.type == ValueType::kStream) rest = rest.subspan(key, 1);  // Keep only the id that belongs to this stream.

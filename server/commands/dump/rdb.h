@@ -42,7 +42,7 @@ enum class Type : uint8_t {
   kSeries = 200,  // Only Cairn has this type and the next.
   kBloom = 202,
 };
-// Only Cairn has these first bytes of a payload. See stream_end_payloads(), addition_payload() and
+// Only Cairn has these first bytes of a payload. See stream_end_payloads(), append_blocks_payload() and
 // document_end_payload().
 inline constexpr uint8_t kStreamEnd = 201, kAddition = 203, kDocumentEnd = 204;
 inline constexpr size_t kFooterBytes = 10;

@@ -21,7 +21,7 @@ bool Input::need(bool condition, std::string_view fault) {
   return ok_ = false;
 }
 
-void Input::settle() {
+void Input::checksum_consumed_bytes() {
   const std::string_view read = unsettled_.substr(0, unsettled_.size() - rest_.size());
   unsettled_ = rest_;
   checksum_ = rdb::checksum(read, checksum_);
@@ -33,7 +33,7 @@ void Input::settle() {
 
 bool Input::refill() {
   if (!ok_ || !more_) return false;
-  settle();
+  checksum_consumed_bytes();
   rest_ = unsettled_ = more_();
   received_ += rest_.size();
   return !rest_.empty();
@@ -81,18 +81,18 @@ std::string Input::text(const Admit& admit) {
 }
 
 uint64_t Input::checksum() {
-  settle();
+  checksum_consumed_bytes();
   return checksum_;
 }
 
 void Input::keep(char first, size_t bytes_max) {
-  settle();
+  checksum_consumed_bytes();
   kept_.assign(1, first);
   kept_max_ = bytes_max;
 }
 
 std::string_view Input::kept() {
-  settle();
+  checksum_consumed_bytes();
   kept_max_ = 0;
   return kept_;
 }

@@ -58,7 +58,7 @@ class Input {
   }
   uint64_t length_from(uint64_t first);
   bool refill();
-  void settle();
+  void checksum_consumed_bytes();
 
   More more_;
   // Views of the current input: what is unread, and what `checksum_` and `kept_` do not cover yet.

@@ -212,7 +212,7 @@ class ValueReader {
   static std::string text_of(const json::Parsed& document) {
     WorkBudget unlimited;
     json::Source source(unlimited);
-    source.allow_for(document.bytes.size());
+    source.raise_step_limit_for(document.bytes.size());
     return json::text_of(source, document.value());
   }
 
@@ -511,7 +511,7 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
   return payloads;
 }
 
-std::string addition_payload(const Value& piece) {
+std::string append_blocks_payload(const Value& piece) {
   std::string out(1, static_cast<char>(kAddition));
   if (piece.type == ValueType::kSeries) {
     put_u8(out, static_cast<uint8_t>(Type::kSeries));
@@ -533,7 +533,7 @@ std::string document_end_payload(uint64_t parts) {
   return out;
 }
 
-std::string read_early_library(Input& in) {
+std::string read_pre_ga_function_library(Input& in) {
   const std::string name = in.text(), engine = in.text();
   if (in.length() != 0) in.text();  // a description
   return "#!" + engine + " name=" + name + "\n" + in.text();
@@ -546,7 +546,7 @@ std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, s
     const uint8_t kind = in.u8();
     in.need(kind == kLibrary || kind == kEarlyLibrary);
     const auto admit = [&](size_t more) { return taken + more <= bytes_max; };
-    taken += texts.emplace_back(kind == kLibrary ? in.text(admit) : read_early_library(in)).size();
+    taken += texts.emplace_back(kind == kLibrary ? in.text(admit) : read_pre_ga_function_library(in)).size();
     in.need(taken <= bytes_max && in.long_texts() == 0);
   }
   return in.ok() ? std::optional(std::move(texts)) : std::nullopt;

@@ -81,14 +81,14 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
 
 // Returns a piece of a time series or a Bloom filter as a payload. RESTORE adds its blocks to the key, or makes the
 // key. Such payloads may come more than once. Those of a series come in the order of time.
-std::string addition_payload(const Value& piece);
+std::string append_blocks_payload(const Value& piece);
 // Returns the payload that makes a JSON document of a list whose elements are this many parts of its text.
 std::string document_end_payload(uint64_t parts);
 
-// The record type under which Redis 7.0 wrote libraries before its release. read_early_library() returns the text in
-// today's form.
+// The record type under which Redis 7.0 wrote libraries before its release. read_pre_ga_function_library() returns the
+// text in today's form.
 inline constexpr uint8_t kEarlyLibrary = 246;
-std::string read_early_library(Input& in);
+std::string read_pre_ga_function_library(Input& in);
 // The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.
 std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max);
 

@@ -34,7 +34,7 @@ std::string numbered_row(std::string prefix, uint64_t number) {
   return prefix;
 }
 
-EvalStatus take_page(EvalContext& ctx, Argv argv) {
+EvalStatus evaluate_take_queue_page(EvalContext& ctx, Argv argv) {
   Decoder in(argv[2]);
   const uint64_t feed = in.varint(), generation = in.varint(), after = in.varint();
   if (!in.ok() || ctx.rows.leader == nullptr) return fail(ctx, kMalformedBatch);
@@ -257,8 +257,8 @@ std::optional<Page> Page::decode(std::string_view bytes) {
   return in.ok() ? std::optional(std::move(page)) : std::nullopt;
 }
 
-std::vector<std::string> take_words(uint64_t feed, const QueueName& queue, uint64_t after,
-                                    const std::vector<uint64_t>& published) {
+std::vector<std::string> take_page_command_words(uint64_t feed, const QueueName& queue, uint64_t after,
+                                                 const std::vector<uint64_t>& published) {
   std::string body;
   for (const uint64_t number : {feed, queue.generation, after}) put_varint(body, number);
   for (const uint64_t number : published) put_varint(body, number);
@@ -274,7 +274,8 @@ std::string Delivery::encode() const {
   return out;
 }
 
-const CommandSpec kTakeCommand = internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &take_page);
+const CommandSpec kTakeCommand =
+    internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &evaluate_take_queue_page);
 const CommandSpec kAppendCommand = stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page>);
 const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&trim_feed_stream>);
 const CommandSpec kEndCommand = stream_command("\001FEEDEND", kWrite, &with_call<&end_stream>);

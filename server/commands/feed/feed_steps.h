@@ -43,8 +43,8 @@ struct Page {
 
 // Deletes the rows of a queue that are published, and replies with the Page behind the number `after`.
 extern const CommandSpec kTakeCommand;
-std::vector<std::string> take_words(uint64_t feed, const QueueName& queue, uint64_t after,
-                                    const std::vector<uint64_t>& published);
+std::vector<std::string> take_page_command_words(uint64_t feed, const QueueName& queue, uint64_t after,
+                                                 const std::vector<uint64_t>& published);
 
 struct Delivery {
   uint64_t feed = 0, keep_ms = 0;

@@ -45,7 +45,7 @@ std::string_view redis_encoding(Call& call, KeyAccess& key) {
 }
 
 // Answers OBJECT IDLETIME or OBJECT FREQ.
-void answer_use(Call& call, bool frequency) {
+void answer_idletime_or_freq(Call& call, bool frequency) {
   const EvictionPolicy policy = call.ctx.rows.cache.policy;
   if (frequency != is_lfu(policy)) {
     return call.reply.error(
@@ -69,7 +69,7 @@ void run_object(Call& call) {
   if (!call.take(key.load()) || !key.found()) return call.reply.null();
   if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));
   if (call.is(1, "REFCOUNT")) return call.count(1);
-  answer_use(call, call.is(1, "FREQ"));
+  answer_idletime_or_freq(call, call.is(1, "FREQ"));
 }
 
 }  // namespace cairn::server

@@ -67,7 +67,7 @@ void put_exploded_meta(KeyAccess& key, const MetaRow& hash) {
   key.put_meta(value);
 }
 
-bool brings_long_value(const EvalContext& ctx, const MetaRow& hash, Argv pairs) {
+bool has_long_field_value(const EvalContext& ctx, const MetaRow& hash, Argv pairs) {
   for (size_t i = 1; i < pairs.size(); i += 2) {
     if (is_long_value(ctx, hash, pairs[i])) return true;
   }
@@ -77,7 +77,7 @@ bool brings_long_value(const EvalContext& ctx, const MetaRow& hash, Argv pairs) 
 Answered set_exploded(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
   MetaRow hash = key.meta();
   // An earlier release may have moved the hash here without making the range skip the versions of its fields.
-  bool needs_rows = hash.long_values && brings_long_value(ctx, hash, pairs) &&
+  bool needs_rows = hash.long_values && has_long_field_value(ctx, hash, pairs) &&
                     !skip_chunk_versions(ctx.rows, key.key_prefix(), hash.version, key.key_prefix());
   const RowOrder order = order_of_fields(pairs, 2);
   for (size_t n = 0; n < pairs.size() / 2; ++n) {

@@ -36,7 +36,7 @@ bool parse_field_time(Call& call, size_t at, const TimeForm& form, uint64_t& ms)
 }
 
 // Parses "FIELDS count name...", and starts the reply array. Returns the names, or none after answering an error.
-Argv begin_fields(Call& call, size_t at, std::string_view count_error) {
+Argv parse_fields_and_begin_reply(Call& call, size_t at, std::string_view count_error) {
   int64_t count = 0;
   const bool valid = ((call.is(at, "FIELDS") && at + 1 < call.argv.size()) ||
                       call.reject("ERR Mandatory argument FIELDS is missing or not at the right position")) &&
@@ -54,7 +54,8 @@ void expire_fields(Call& call, const TimeForm& form) {
   if (!hash.usable() || !parse_field_time(call, 2, form, ms)) return;
   const bool first = call.is(3, "NX"), again = call.is(3, "XX"), later = call.is(3, "GT"), sooner = call.is(3, "LT");
   const size_t at = first || again || later || sooner ? 4 : 3;
-  for (const std::string_view name : begin_fields(call, at, "ERR Parameter `numFields` should be greater than 0")) {
+  for (const std::string_view name :
+       parse_fields_and_begin_reply(call, at, "ERR Parameter `numFields` should be greater than 0")) {
     const uint64_t before = hash.expiry(name);
     const bool refused = before == 0 ? again || later : first || (later && ms <= before) || (sooner && ms >= before);
     if (!hash.has(name)) {
@@ -71,7 +72,7 @@ template <class Fn>
 void for_expiring_fields(Call& call, Fn with_expiry) {
   HashView hash(call, call.argv[1]);
   if (!hash.usable()) return;
-  for (const std::string_view name : begin_fields(call, 2, kFieldsNotPositive)) {
+  for (const std::string_view name : parse_fields_and_begin_reply(call, 2, kFieldsNotPositive)) {
     const uint64_t ms = hash.expiry(name);
     ms != 0 ? call.count(with_expiry(hash, name, ms)) : call.reply.integer(hash.has(name) ? kNoExpiry : kNoField);
   }
@@ -150,7 +151,7 @@ void run_hpersist(Call& call) {
 void run_hgetdel(Call& call) {
   HashView hash(call, call.argv[1]);
   if (!hash.usable()) return;
-  for (const std::string_view name : begin_fields(call, 2, kFieldsNotPositive)) {
+  for (const std::string_view name : parse_fields_and_begin_reply(call, 2, kFieldsNotPositive)) {
     if (hash.write_value(name)) hash.erase(name);
   }
   hash.announce();
@@ -165,7 +166,7 @@ void run_hgetex(Call& call) {
   if (!hash.usable()) return;
   if (at + 1 >= call.argv.size()) return call.reply.error("ERR wrong number of arguments for 'hgetex' command");
   if (form != nullptr && !parse_field_time(call, 3, *form, ms)) return;
-  for (const std::string_view name : begin_fields(call, at, kFieldsNotPositive)) {
+  for (const std::string_view name : parse_fields_and_begin_reply(call, at, kFieldsNotPositive)) {
     if (!hash.write_value(name)) continue;
     if (persist) hash.persist(name);
     if (form != nullptr) hash.expire(name, ms);

@@ -103,7 +103,7 @@ class Drawer {
 using Names = std::vector<std::string>;
 
 // Fills `names` with `wanted` random field names. With `repeats`, a name may occur several times.
-Answered draw_names(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats, Names& names) {
+Answered draw_random_field_names(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats, Names& names) {
   Drawer drawer(ctx, key);
   std::unordered_set<std::string> known;
   bool needs_rows = false;
@@ -123,7 +123,7 @@ Answered draw_names(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repe
 }
 
 // Returns the indexes of randomly chosen fields, in the order of the reply.
-std::vector<uint64_t> pick_places(RowView& rows, uint64_t fields, uint64_t wanted, bool repeats) {
+std::vector<uint64_t> pick_random_field_indexes(RowView& rows, uint64_t fields, uint64_t wanted, bool repeats) {
   std::vector<uint64_t> places(repeats ? wanted : fields);
   if (repeats) {
     for (uint64_t& place : places) place = rows.random() % fields;
@@ -210,15 +210,16 @@ EvalStatus random_elements(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bo
   const uint64_t fields = key.meta().count;
   Names names;
   const bool draws = wanted <= kDrawnMax && wanted * kFieldsPerDraw < fields;
-  const Answered answered = draws ? draw_names(ctx, key, wanted, repeats, names)
-                                  : names_at(ctx, key, pick_places(ctx.rows, fields, wanted, repeats), names);
+  const Answered answered =
+      draws ? draw_random_field_names(ctx, key, wanted, repeats, names)
+            : names_at(ctx, key, pick_random_field_indexes(ctx.rows, fields, wanted, repeats), names);
   return answered ? *answered : write_names(ctx, key, names, values);
 }
 
 EvalStatus random_inline(EvalContext& ctx, const KeyAccess& key, const std::vector<HashField>& fields, uint64_t wanted,
                          bool repeats, bool values) {
   std::vector<Picked> picked;
-  for (const uint64_t place : pick_places(ctx.rows, fields.size(), wanted, repeats)) {
+  for (const uint64_t place : pick_random_field_indexes(ctx.rows, fields.size(), wanted, repeats)) {
     picked.push_back({fields[place].name, std::nullopt});
     picked.back().value.emplace().whole = fields[place].value;
   }
@@ -226,7 +227,7 @@ EvalStatus random_inline(EvalContext& ctx, const KeyAccess& key, const std::vect
 }
 
 // Returns false after answering an error.
-bool parse(EvalContext& ctx, Argv argv, int64_t& count, bool& values) {
+bool parse_hrandfield_options(EvalContext& ctx, Argv argv, int64_t& count, bool& values) {
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   if (argv.size() == 2) return true;
   if (!read_integer(ctx, argv[2], count)) return false;
@@ -248,7 +249,7 @@ bool parse(EvalContext& ctx, Argv argv, int64_t& count, bool& values) {
 EvalStatus evaluate_hrandfield(EvalContext& ctx, Argv argv) {
   int64_t count = 1;
   bool values = false;
-  if (!parse(ctx, argv, count, values)) return EvalStatus::kDone;
+  if (!parse_hrandfield_options(ctx, argv, count, values)) return EvalStatus::kDone;
   KeyAccess key(ctx, argv[1], ctx.slot);
   if (const Answered answered = load_hash(ctx, key)) return *answered;
   std::vector<HashField> fields;

@@ -52,7 +52,7 @@ void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
 
 void GlobalIndexWriter::publish(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
-  document.delete_what_is_due();
+  document.delete_expired_key_or_fields();
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
     const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.global_change(entry);
@@ -68,7 +68,7 @@ void GlobalIndexWriter::write(StoredDocument& document, const search::Definition
   if (rows_.work.exceeded()) return;
   for (const std::string& term : change.removed) rows_.remove(owners_of(index, term).append(document.key()));
   for (const std::string& term : change.added) {
-    if (search::is_unique(index, term) && !CAIRN_PLANTED("unique-unchecked")) claim(document, index, term);
+    if (search::is_unique(index, term) && !CAIRN_PLANTED("unique-unchecked")) claim_unique_term(document, index, term);
     rows_.put(owners_of(index, term).append(document.key()), {});
   }
   Terms kept, published;
@@ -78,7 +78,8 @@ void GlobalIndexWriter::write(StoredDocument& document, const search::Definition
 }
 
 // The posting of another key proves nothing: that key may have expired, or have another value by now.
-void GlobalIndexWriter::claim(StoredDocument& document, const search::Definition& index, const std::string& term) {
+void GlobalIndexWriter::claim_unique_term(StoredDocument& document, const search::Definition& index,
+                                          const std::string& term) {
   const std::string prefix = owners_of(index, term);
   std::vector<std::string> owners;
   const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
@@ -90,7 +91,7 @@ void GlobalIndexWriter::claim(StoredDocument& document, const search::Definition
     complete_ = false;
   for (const std::string& name : owners) {
     StoredDocument owner(rows_, prefix_of_key(rows_.range->keyspace_id, name));
-    owner.delete_what_is_due();
+    owner.delete_expired_key_or_fields();
     KeyIndexEntries entries(rows_, owner, KeyIndexEntries::Indexes::kGlobalAtOnce);
     const auto entry = std::ranges::find(entries.entries(), &index, &KeyIndexEntries::Entry::index);
     if (entry == entries.entries().end()) continue;

@@ -24,7 +24,7 @@ class GlobalIndexWriter {
 
  private:
   void write(StoredDocument& document, const search::Definition& index, const TermChange& change);
-  void claim(StoredDocument& document, const search::Definition& index, const std::string& term);
+  void claim_unique_term(StoredDocument& document, const search::Definition& index, const std::string& term);
   std::string owners_of(const search::Definition& index, std::string_view term) const;
 
   RowView& rows_;

@@ -25,13 +25,13 @@ bool is_among(const search::Definition& index, KeyIndexEntries::Indexes which) {
 }
 
 // Only an exact term finds its range, and nobody asks for an exact point.
-bool is_published(const search::Definition& index, std::string_view term) {
+bool is_global_index_term(const search::Definition& index, std::string_view term) {
   const auto field = static_cast<uint8_t>(term.front());
   return field < index.fields.size() && index.fields[field].type != search::FieldType::kGeo;
 }
 
 // A record that begins with the empty term does not promise that its postings are there.
-bool is_unwritten(const Terms& record) { return !record.empty() && record.front().empty(); }
+bool may_lack_postings(const Terms& record) { return !record.empty() && record.front().empty(); }
 }  // namespace
 
 void write_record(RowView& rows, std::string_view row_key, const Terms& terms, std::optional<uint64_t> digest) {
@@ -63,7 +63,7 @@ bool KeyIndexEntries::may_have_changed(const search::Definition& index) {
   return document_.digest(index) != before && complete();
 }
 
-TermChange KeyIndexEntries::change(Part record, uint32_t index, const Terms& wanted) {
+TermChange KeyIndexEntries::diff_stored_terms(Part record, uint32_t index, const Terms& wanted) {
   const RowResult row = rows_.get(record_key(document_.key_prefix(), record, index));
   missing_ = missing_ || row.state == RowState::kNeedsRows;
   TermChange change;
@@ -81,19 +81,19 @@ bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, ui
   bool all = true;
   for (const auto& [index, terms, wants_digest] : entries_) {
     const std::optional<uint64_t> digest = wants_digest ? document_.digest(*index) : std::nullopt;
-    TermChange next = change(Part::kRecord, index->id, terms);
+    TermChange next = diff_stored_terms(Part::kRecord, index->id, terms);
     const bool anew = index->id > built && !terms.empty();
     const bool record_changes = !next.empty() || digest != next.digest_before;
     if (!complete() || (!record_changes && !anew)) continue;
     const std::string record = record_key(document_.key_prefix(), Part::kRecord, index->id);
     if (!rows_.written().since(start).within(kPostingsAtOnce)) {
       all = false;
-      if (!anew || is_unwritten(next.before)) continue;
+      if (!anew || may_lack_postings(next.before)) continue;
       next.before.emplace(next.before.begin());
       write_record(rows_, record, next.before);
       continue;
     }
-    const Terms& added = anew || is_unwritten(next.before) ? terms : next.added;
+    const Terms& added = anew || may_lack_postings(next.before) ? terms : next.added;
     missing_ = !rows_.work.spend(WorkBudget::kRow * (added.size() + next.removed.size()));
     if (missing_) break;
     for (const std::string& term : next.removed) rows_.remove(segment.postings(index->id, term).append(position));
@@ -107,8 +107,8 @@ TermChange KeyIndexEntries::global_change(const Entry& entry) {
   if (entry.index->scope == search::Scope::kLocal) return {};
   Terms wanted;
   std::ranges::copy_if(entry.terms, std::back_inserter(wanted),
-                       [&](const std::string& term) { return is_published(*entry.index, term); });
-  return change(Part::kPublished, entry.index->id, wanted);
+                       [&](const std::string& term) { return is_global_index_term(*entry.index, term); });
+  return diff_stored_terms(Part::kPublished, entry.index->id, wanted);
 }
 
 KeyIndexEntries::Unpublished KeyIndexEntries::unpublished() {

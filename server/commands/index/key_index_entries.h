@@ -50,7 +50,7 @@ class KeyIndexEntries {
 
  private:
   bool may_have_changed(const search::Definition& index);
-  TermChange change(Part record, uint32_t index, const Terms& wanted);
+  TermChange diff_stored_terms(Part record, uint32_t index, const Terms& wanted);
 
   RowView& rows_;
   StoredDocument& document_;

@@ -236,7 +236,7 @@ std::optional<MaintenanceStep> MaintenanceStep::decode(std::string_view bytes) {
   return in.ok() ? std::optional(std::move(step)) : std::nullopt;
 }
 
-void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered) {
+void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered) {
   using Kind = sharding::RangeOrder::Kind;
   if (ordered.index_version == 0 || CAIRN_PLANTED("segment-outlives-cut")) return;
   const auto segment_of = [&](uint32_t slot) { return Segment(ordered.keyspace_id, ordered, slot); };

@@ -28,6 +28,6 @@ inline constexpr std::string_view kShortStep = "SHORT";
 
 // Before a range is split or merged, deletes the index rows of the segments (blocks of slots) whose bounds will change.
 // Background maintenance builds them again.
-void drop_cut_segments(RowView& rows, const sharding::RangeDescriptor& ordered);
+void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered);
 
 }  // namespace cairn::server::indexing

@@ -62,8 +62,8 @@ bool NearestFilter::rules_out(std::string_view position) const {
   return least == std::numeric_limits<double>::infinity() || least > std::min(page_.farthest(), guess_);
 }
 
-bool NearestFilter::wants(std::string_view position) const {
-  return vectors_.wants(position, ctx_.rows.leader->vectors()->applied_batch());
+bool NearestFilter::should_pack(std::string_view position) const {
+  return vectors_.should_pack(position, ctx_.rows.leader->vectors()->applied_batch());
 }
 
 bool NearestFilter::pack(StoredDocument& document) {
@@ -74,11 +74,11 @@ bool NearestFilter::pack(StoredDocument& document) {
   return document.state() != StoredDocument::State::kNeedsRows;
 }
 
-void NearestFilter::recall(std::string_view position, StoredDocument& document) const {
+void NearestFilter::load_indexed_flag(std::string_view position, StoredDocument& document) const {
   if (vectors_.is_known_as_indexed(position, ctx_.rows.leader->vectors()->applied_batch())) document.note_as_indexed();
 }
 
-void NearestFilter::remember(std::string_view position, const StoredDocument& document) {
+void NearestFilter::cache_indexed_flag(std::string_view position, const StoredDocument& document) {
   if (document.is_known_as_indexed() && document.state() == StoredDocument::State::kRead && !ctx_.rows.work.exceeded())
     vectors_.note_as_indexed(position, ctx_.rows.leader->vectors()->applied_batch());
 }

@@ -21,12 +21,14 @@ class NearestFilter {
   // Works as the free function of that name.
   std::optional<Candidates> find_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
   bool rules_out(std::string_view position) const;
-  bool wants(std::string_view position) const;  // Whether the document should be given to pack().
-  // Returns false if rows must be fetched first. Requires: wants(), and this evaluation has not written the document.
+  bool should_pack(std::string_view position) const;  // Whether the document should be given to pack().
+  // Returns false if rows must be fetched first. Requires: should_pack(), and this evaluation has not written the
+  // document.
   bool pack(StoredDocument& document);
-  // remember() notes that a document is known to be indexed, and recall() passes that on to a later query.
-  void recall(std::string_view position, StoredDocument& document) const;
-  void remember(std::string_view position, const StoredDocument& document);
+  // cache_indexed_flag() notes that a document is known to be indexed, and load_indexed_flag() passes that on to a
+  // later query.
+  void load_indexed_flag(std::string_view position, StoredDocument& document) const;
+  void cache_indexed_flag(std::string_view position, const StoredDocument& document);
   bool has_guessed_wrongly() const { return page_.farthest() > guess_; }
 
  private:

@@ -37,7 +37,7 @@ class LowestDistances {
 }  // namespace
 
 // Packed vectors take at most a quarter of the budget, and stop growing well before VectorCache would drop them.
-uint64_t room_for_packed_vectors(const MemoryBudget& budget) {
+uint64_t memory_left_for_packed_vectors(const MemoryBudget& budget) {
   const auto rest_of = [](uint64_t all, uint64_t taken) { return all - std::min(all, taken); };
   return std::min(rest_of(budget.total() / 4, budget.used(MemoryConsumer::kKeyCaches)),
                   rest_of(budget.left(), budget.total() / 8));
@@ -90,7 +90,7 @@ void PackedVectors::note_write(std::string_view position, uint64_t batch) {
 
 void PackedVectors::note_as_indexed(std::string_view position, uint64_t applied) {
   if (applied < last_batch_ || unread_.contains(position) || !is_packed(position)) return;
-  if (room_for_packed_vectors(budget_) > 0 && indexed_.emplace(position).second)
+  if (memory_left_for_packed_vectors(budget_) > 0 && indexed_.emplace(position).second)
     count_bytes(kUnreadKeyOverhead + position.size(), 0);
 }
 
@@ -98,7 +98,7 @@ bool PackedVectors::is_known_as_indexed(std::string_view position, uint64_t appl
   return applied >= last_batch_ && indexed_.contains(position);
 }
 
-bool PackedVectors::is_outrun() const { return unread_.size() > std::max(kUnreadKeysKept, rows_); }
+bool PackedVectors::has_too_many_stale_keys() const { return unread_.size() > std::max(kUnreadKeysKept, rows_); }
 
 bool PackedVectors::is_packed(std::string_view position) const {
   const Block& block = block_of(position)->second;
@@ -106,7 +106,7 @@ bool PackedVectors::is_packed(std::string_view position) const {
 }
 
 void PackedVectors::list(const Candidates& all, uint64_t applied) {
-  if (applied < unnoted_batch_ || all.next <= listed_to_ || room_for_packed_vectors(budget_) == 0) return;
+  if (applied < unnoted_batch_ || all.next <= listed_to_ || memory_left_for_packed_vectors(budget_) == 0) return;
   for (const std::string& position : all.positions) {
     if (position >= listed_to_ && !unread_.contains(position) && !is_packed(position)) note_write(position, 0);
   }
@@ -114,12 +114,12 @@ void PackedVectors::list(const Candidates& all, uint64_t applied) {
 }
 
 // Without room, a document still replaces its own vector.
-bool PackedVectors::wants(std::string_view position, uint64_t applied) const {
+bool PackedVectors::should_pack(std::string_view position, uint64_t applied) const {
   if (applied < unnoted_batch_) return false;
   const auto unread = unread_.find(position);
   if (unread != unread_.end())
-    return unread->second <= applied && (room_for_packed_vectors(budget_) > 0 || is_packed(position));
-  return position >= listed_to_ && !is_packed(position) && room_for_packed_vectors(budget_) > 0;
+    return unread->second <= applied && (memory_left_for_packed_vectors(budget_) > 0 || is_packed(position));
+  return position >= listed_to_ && !is_packed(position) && memory_left_for_packed_vectors(budget_) > 0;
 }
 
 // A document with several vectors gets the length NaN, so every query reads it.

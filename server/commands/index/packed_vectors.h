@@ -11,7 +11,7 @@
 namespace cairn::server::indexing {
 
 // Returns how much more memory all packed vectors of a node may take.
-uint64_t room_for_packed_vectors(const MemoryBudget& budget);
+uint64_t memory_left_for_packed_vectors(const MemoryBudget& budget);
 
 // Packed vectors only rule documents out. A query reads and judges all others itself.
 //
@@ -28,15 +28,15 @@ class PackedVectors {
 
   void note_write(std::string_view position, uint64_t batch);
   // So many keys were written without a query that packing them anew costs no more than keeping them.
-  bool is_outrun() const;
+  bool has_too_many_stale_keys() const;
 
   const std::string& listed_to() const { return listed_to_; }
   // `all` has every document from listed_to() or before, up to its `next`.
   void list(const Candidates& all, uint64_t applied);
 
   // Whether the document should be read, and given to pack().
-  bool wants(std::string_view position, uint64_t applied) const;
-  void pack(std::string_view position, std::span<const std::string_view> vectors);  // Requires: wants().
+  bool should_pack(std::string_view position, uint64_t applied) const;
+  void pack(std::string_view position, std::span<const std::string_view> vectors);  // Requires: should_pack().
 
   // A packed document that a query has found to be in the index stays known as that until its key is written. Both
   // functions do nothing for a caller that may lack a write.

@@ -25,7 +25,7 @@ constexpr std::string_view kUnreadableQuestion = "ERR internal error: a range co
 
 // Parses a search request, or returns null if it is malformed. Each thread caches the last few, because the request is
 // sent again with every page.
-std::shared_ptr<const search::SearchRequest> question_of(std::string_view encoded) {
+std::shared_ptr<const search::SearchRequest> decode_search_request_cached(std::string_view encoded) {
   thread_local std::vector<std::pair<std::string, std::shared_ptr<const search::SearchRequest>>>
       kept;  // The most recent one is last.
   const auto known = std::ranges::find(kept, encoded, [](const auto& one) { return std::string_view(one.first); });
@@ -144,18 +144,18 @@ class PageWalk {
     StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, position));
     if (!hold(document)) return Reading::kDone;
     // The deletion of expired data may be rolled back, so no vector is cached after one.
-    if (nearest_->wants(position) && ctx_.rows.written().count == rows_written_before_) {
+    if (nearest_->should_pack(position) && ctx_.rows.written().count == rows_written_before_) {
       if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
       if (nearest_->rules_out(position)) return Reading::kDone;
     }
-    nearest_->recall(position, document);
+    nearest_->load_indexed_flag(position, document);
     process_document(document);
-    if (ctx_.rows.written().count == rows_written_before_) nearest_->remember(position, document);
+    if (ctx_.rows.written().count == rows_written_before_) nearest_->cache_indexed_flag(position, document);
     return Reading::kDone;
   }
 
   void process_document(StoredDocument& document) {
-    document.delete_what_is_due();
+    document.delete_expired_key_or_fields();
     if (document.is(key_type_of(question_.index())))
       deletes_ ? erase(document) : void(work_ += maker_->offer(document));
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
@@ -184,7 +184,7 @@ class PageWalk {
 
 template <bool kDeletes, search::PageContent kContent = search::PageContent::kRows>
 EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
-  const auto question = argv.size() == 5 ? question_of(argv[1]) : nullptr;
+  const auto question = argv.size() == 5 ? decode_search_request_cached(argv[1]) : nullptr;
   if (question == nullptr) return fail(ctx, kUnreadableQuestion);
   if (!ctx.rows.range->contains_slot(slot_at(argv[3]))) return fail(ctx, kRangeReshaped);
   const std::string to = std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1));
@@ -197,7 +197,7 @@ EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
 }
 
 EvalStatus evaluate_query_keys(EvalContext& ctx, Argv argv) {
-  const auto question = argv.size() > 3 ? question_of(argv[1]) : nullptr;
+  const auto question = argv.size() > 3 ? decode_search_request_cached(argv[1]) : nullptr;
   if (question == nullptr) return fail(ctx, kUnreadableQuestion);
   if (!ctx.rows.range->contains_slot(sharding::key_slot(argv[3]))) return fail(ctx, kRangeReshaped);
   PageWalk walk(ctx, *question, argv[2], false);
@@ -233,7 +233,7 @@ constexpr CommandSpec with_keys(CommandSpec spec, int first, int last) {
 }
 }  // namespace
 
-std::string encode_question(const search::Definition& index, Argv argv) {
+std::string encode_search_request(const search::Definition& index, Argv argv) {
   std::string out;
   put_bytes(out, index.encode());
   append_words(out, argv);

@@ -10,7 +10,7 @@
 
 namespace cairn::server::indexing {
 
-std::string encode_question(const search::Definition& index, Argv argv);
+std::string encode_search_request(const search::Definition& index, Argv argv);
 
 struct QueryPage {
   std::string next;   // The position at which the next page begins.
@@ -23,8 +23,8 @@ struct QueryPage {
   static std::optional<QueryPage> decode(std::string_view bytes);
 };
 
-// The arguments of the next four commands begin with encode_question() and the SearchReplyBuilder's hint. Their reply
-// is a bulk string with a QueryPage.
+// The arguments of the next four commands begin with encode_search_request() and the SearchReplyBuilder's hint. Their
+// reply is a bulk string with a QueryPage.
 extern const CommandSpec kQueryPageCommand;   // Two positions follow the hint.
 extern const CommandSpec kQueryRanksCommand;  // Works as kQueryPageCommand, but sends only ranks and keys.
 extern const CommandSpec kQueryKeysCommand;   // Keys follow the hint, sorted by slot.

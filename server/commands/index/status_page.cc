@@ -122,7 +122,7 @@ class StatusWalk {
     work_ += 3 * WorkBudget::kRow;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
     if (!document.is_one_live_row() && !ctx_.rows.use_key(document.key())) return void(complete_ = false);
-    document.delete_what_is_due();
+    document.delete_expired_key_or_fields();
     if (document.belongs_to(*index_)) {
       const bool taken = can_take(document);
       ++(taken ? page_.documents : page_.failures);
@@ -164,7 +164,9 @@ EvalStatus evaluate_index_status(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
-std::string counting_word(const search::Definition& index) { return std::string(kCountingWord) + index.encode(); }
+std::string count_documents_argument(const search::Definition& index) {
+  return std::string(kCountingWord) + index.encode();
+}
 
 void StatusPage::add(const StatusPage& other) {
   slots_built += other.slots_built;

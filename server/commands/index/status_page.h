@@ -21,9 +21,9 @@ struct StatusPage {
 };
 
 // Asks a range for the status of an index. Its arguments are the id of the index, the start and end positions, and
-// counting_word() or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
+// count_documents_argument() or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
 extern const CommandSpec kIndexStatusCommand;
 // The word brings the definition, for a range that does not have the index yet. Older builds only see that it is there.
-std::string counting_word(const search::Definition& index);
+std::string count_documents_argument(const search::Definition& index);
 
 }  // namespace cairn::server::indexing

@@ -36,7 +36,9 @@ class StoredDocument::JsonPieces {
   // The source of one walk, with its own count of steps.
   class Walk final : public json::Source {
    public:
-    Walk(JsonPieces& pieces, WorkBudget& work) : Source(work), pieces_(pieces) { allow_for(pieces.bytes_max_); }
+    Walk(JsonPieces& pieces, WorkBudget& work) : Source(work), pieces_(pieces) {
+      raise_step_limit_for(pieces.bytes_max_);
+    }
 
    private:
     PieceState read_piece(uint64_t id, std::string_view& bytes) override {
@@ -92,14 +94,14 @@ void StoredDocument::read_meta() {
   if (row.state == RowState::kFound && !found_) state_ = State::kCorrupt;
 }
 
-void StoredDocument::delete_what_is_due() {
+void StoredDocument::delete_expired_key_or_fields() {
   if (!found_ || !(meta_.is_due(ctx_.rows.expired_by_ms()) || has_due_fields(ctx_, meta_))) return;
   KeyAccess key(ctx_, key_);
-  take(load_key(ctx_, key));
+  record_read_failure(load_key(ctx_, key));
   if (state_ == State::kRead) read_meta();
 }
 
-void StoredDocument::take(Answered answered) {
+void StoredDocument::record_read_failure(Answered answered) {
   if (answered && state_ == State::kRead)
     state_ = answered == EvalStatus::kNeedsRows ? State::kNeedsRows : State::kCorrupt;
 }
@@ -112,7 +114,7 @@ bool StoredDocument::passes_filter(const search::Definition& index) {
   if (index.filter == nullptr) return true;
   uint64_t work = 0;
   const bool passes = index.filter->passes(*this, work);
-  if (!ctx_.rows.work.spend(work)) take(EvalStatus::kNeedsRows);
+  if (!ctx_.rows.work.spend(work)) record_read_failure(EvalStatus::kNeedsRows);
   return passes;
 }
 
@@ -125,10 +127,10 @@ std::optional<ElementValue> StoredDocument::element(std::string_view field) {
   std::string row_key;
   sharding::append_element_key(row_key, ctx_.keyspace, ctx_.slot, key_, meta_.version, field);
   const RowResult row = ctx_.rows.get(row_key);
-  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
+  if (row.state == RowState::kNeedsRows) record_read_failure(EvalStatus::kNeedsRows);
   if (row.state != RowState::kFound) return std::nullopt;
   ElementValue found;
-  if (!decode_element(meta_.encoding, row.value, found)) take(EvalStatus::kRefused);
+  if (!decode_element(meta_.encoding, row.value, found)) record_read_failure(EvalStatus::kRefused);
   return found;
 }
 
@@ -140,9 +142,9 @@ std::optional<std::string_view> StoredDocument::value(std::string_view field) {
   const std::optional<ElementValue> found = element(field);
   if (!found) return std::nullopt;
   if (found->chunked && !reads_long_values_ && state_ == State::kRead) state_ = State::kHasLongValue;
-  if (!ctx_.rows.work.spend(found->size() / kBytesOfWorkUnit)) take(EvalStatus::kNeedsRows);
+  if (!ctx_.rows.work.spend(found->size() / kBytesOfWorkUnit)) record_read_failure(EvalStatus::kNeedsRows);
   std::string_view text;
-  if (state_ == State::kRead) take(element_text(ctx_, key_prefix_, meta_.version, *found, text));
+  if (state_ == State::kRead) record_read_failure(element_text(ctx_, key_prefix_, meta_.version, *found, text));
   return state_ == State::kRead ? std::optional(text) : std::nullopt;
 }
 
@@ -150,8 +152,8 @@ std::string StoredDocument::walk_json(const JsonWalk& walk) {
   if (!is(ValueType::kJson) || state_ == State::kCorrupt) return {};
   const auto run = [&](json::Source& source, const json::Value& root) {
     walk({source, root});
-    if (source.must_run_again()) take(EvalStatus::kNeedsRows);
-    if (source.error() == kCorruptRow) take(EvalStatus::kRefused);
+    if (source.must_run_again()) record_read_failure(EvalStatus::kNeedsRows);
+    if (source.error() == kCorruptRow) record_read_failure(EvalStatus::kRefused);
     return source.error();
   };
   if (!has_rows_of_values()) {
@@ -159,7 +161,7 @@ std::string StoredDocument::walk_json(const JsonWalk& walk) {
     return run(source, source.root());
   }
   if (json_pieces_ == nullptr) json_pieces_ = std::make_unique<JsonPieces>(ctx_.rows, key_prefix_, meta_);
-  if (!json_pieces_->stored().error().empty()) take(EvalStatus::kRefused);
+  if (!json_pieces_->stored().error().empty()) record_read_failure(EvalStatus::kRefused);
   JsonPieces::Walk source(*json_pieces_, ctx_.rows.work);
   return run(source, json_pieces_->stored().root());
 }
@@ -169,7 +171,7 @@ void StoredDocument::visit_fields(const FieldVisit& visit) {
   if (!meta_.is_exploded()) return;
   HashRows hash(key_prefix_, meta_);
   std::vector<std::pair<std::string, std::string>> all;
-  take(visit_elements(
+  record_read_failure(visit_elements(
       ctx_, hash, Values::kRead, [&](size_t /*count*/) { all.clear(); },
       [&](std::string_view name, std::string_view value) { all.emplace_back(name, value); }));
   if (state_ != State::kRead) return;
@@ -179,7 +181,7 @@ void StoredDocument::visit_fields(const FieldVisit& visit) {
 std::vector<std::string> StoredDocument::label_terms() {
   const RowResult row =
       ctx_.rows.get(sharding::version_prefix(key_prefix_, sharding::RowKind::kCollection, meta_.version) + 'l');
-  if (row.state == RowState::kNeedsRows) take(EvalStatus::kNeedsRows);
+  if (row.state == RowState::kNeedsRows) record_read_failure(EvalStatus::kNeedsRows);
   series::Settings settings;
   if (row.state != RowState::kFound || !settings.decode(row.value) || key_.size() > kIndexedKeyBytesMax)
     return {std::string(kLeftOutTerm)};
@@ -194,7 +196,7 @@ std::optional<uint64_t> StoredDocument::digest(const search::Definition& index) 
   if (!belongs_to(index)) return std::nullopt;
   std::string summary(1, meta_.first_due.ms != 0 ? '\1' : '\0');
   const auto add = [&](std::string_view value) {
-    if (!ctx_.rows.work.spend(WorkBudget::of_scanned(value.size()))) take(EvalStatus::kNeedsRows);
+    if (!ctx_.rows.work.spend(WorkBudget::of_scanned(value.size()))) record_read_failure(EvalStatus::kNeedsRows);
     put_u8(summary, 'v');
     put_u64(summary, hash64(value));
   };

@@ -22,7 +22,7 @@ class StoredDocument final : public search::Document {
 
   // The chunks of a long value may not be readable yet in the evaluation that writes them.
   void refuse_long_values() { reads_long_values_ = false; }
-  void delete_what_is_due();
+  void delete_expired_key_or_fields();
 
   State state() const { return state_; }
   // The error for State::kCorrupt, which also covers a hash that is too large for a reply.
@@ -59,7 +59,7 @@ class StoredDocument final : public search::Document {
 
   std::optional<ElementValue> element(std::string_view field);
   void read_meta();
-  void take(Answered answered);
+  void record_read_failure(Answered answered);
   std::vector<std::string> label_terms();
 
   const std::string key_prefix_, key_;

@@ -36,7 +36,7 @@ PackedVectors* VectorCache::find_or_make(const search::Definition& index, size_t
     known->unused_since = kNever;
     return &known->vectors;
   }
-  if (room_for_packed_vectors(budget_) == 0) return nullptr;
+  if (memory_left_for_packed_vectors(budget_) == 0) return nullptr;
   return &fields_.emplace_back(std::make_unique<Field>(index, field, first_slot, batches_.newest, budget_))->vectors;
 }
 
@@ -48,14 +48,14 @@ void VectorCache::note_write(std::string_view row_key, uint64_t batch) {
   for (const auto& field : fields_) {
     if (field->index.covers(key)) field->vectors.note_write(position_of(key_prefix), batch);
   }
-  std::erase_if(fields_, [](const auto& field) { return field->vectors.is_outrun(); });
+  std::erase_if(fields_, [](const auto& field) { return field->vectors.has_too_many_stale_keys(); });
 }
 
 void VectorCache::trim(Instant now) {
   if (fields_.empty()) return;
   if (budget_.left() == 0) return clear();
   for (const auto& field : fields_) field->unused_since = std::min(field->unused_since, now);
-  if (room_for_packed_vectors(budget_) > 0) return;
+  if (memory_left_for_packed_vectors(budget_) > 0) return;
   std::erase_if(fields_, [now](const auto& field) { return now - field->unused_since >= kUnusedVectorsKept; });
 }
 

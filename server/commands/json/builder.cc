@@ -28,7 +28,7 @@ bool Builder::begin(Kind container) {
 }
 
 // Forgets the hashes of the object that ends. True: two of its names may be equal.
-bool Builder::take_names(uint64_t count) {
+bool Builder::pop_names_and_detect_duplicates(uint64_t count) {
   const auto first = name_hashes_.end() - static_cast<ptrdiff_t>(count);
   std::sort(first, name_hashes_.end());
   const bool repeated = std::adjacent_find(first, name_hashes_.end()) != name_hashes_.end();
@@ -62,7 +62,8 @@ void Builder::end() {
   open_.pop_back();
   std::string& out = built_.bytes;
   const size_t content_at = start + kShortHeadBytes;
-  if (out[start] == static_cast<char>(Kind::kObject) && take_names(count)) count = merge_equal_names(content_at);
+  if (out[start] == static_cast<char>(Kind::kObject) && pop_names_and_detect_duplicates(count))
+    count = merge_equal_names(content_at);
   const size_t length = out.size() - content_at;
   const size_t head_bytes = 1 + varint_bytes(count) + varint_bytes(length);
   if (head_bytes > kShortHeadBytes) out.insert(content_at, head_bytes - kShortHeadBytes, '\0');

@@ -45,7 +45,7 @@ class Builder {
     if (!open_.empty()) ++open_.back().count;
     return built_.bytes;
   }
-  bool take_names(uint64_t count);
+  bool pop_names_and_detect_duplicates(uint64_t count);
   uint64_t merge_equal_names(size_t content_at);
 
   Parsed built_;

@@ -6,7 +6,7 @@ namespace cairn::server::json {
 namespace {
 
 // A long double holds every integer of 64 bits and every double exactly.
-long double exactly(const Value& number) {
+long double as_long_double(const Value& number) {
   return number.is_whole() ? static_cast<long double>(number.whole()) : number.number();
 }
 
@@ -40,7 +40,7 @@ bool are_equal(Source& source, const Value& left, const Value& right) {
 }
 
 std::partial_ordering order_of(Source& source, const Value& left, const Value& right) {
-  if (left.is_number() && right.is_number()) return exactly(left) <=> exactly(right);
+  if (left.is_number() && right.is_number()) return as_long_double(left) <=> as_long_double(right);
   if (left.is_boolean() && right.is_boolean()) return left.kind <=> right.kind;
   if (left.kind != right.kind || left.is_container()) return std::partial_ordering::unordered;
   if (left.kind == Kind::kNull) return std::partial_ordering::equivalent;

@@ -39,7 +39,7 @@ Document::Document(Call& call, std::string_view key) : Source(call.ctx.rows.work
   }
   head_ = *head;
   root_ = value_of(head_.root);
-  allow_for(head_.piece_bytes + head_.root.size());
+  raise_step_limit_for(head_.piece_bytes + head_.root.size());
 }
 
 Result<void> Document::status() {
@@ -74,7 +74,7 @@ std::string_view Document::keep(std::string bytes) { return rows_.call().ctx.row
 Result<void> Document::edit(std::vector<Edit> edits, std::string_view event) {
   CAIRN_TRY_VOID(status());
   if (edits.empty()) return {};
-  for (const Edit& edit : edits) allow_for(edit.items.size());
+  for (const Edit& edit : edits) raise_step_limit_for(edit.items.size());
   const PieceChanges changes = apply_edits(*this, head_, std::move(edits), rows_.call().ctx.rows.json_piece_bytes);
   CAIRN_TRY_VOID(status());
   store(changes, event);
@@ -83,12 +83,12 @@ Result<void> Document::edit(std::vector<Edit> edits, std::string_view event) {
 
 Result<void> Document::replace(const Parsed& value, std::string_view event) {
   CAIRN_TRY_VOID(status());
-  allow_for(value.bytes.size());
+  raise_step_limit_for(value.bytes.size());
   constexpr std::string_view kNull{"\0", 1};
   const PieceChanges changes = apply_edits(*this, {.root = kNull}, {Edit::replacement({0U}, value.bytes)},
                                            rows_.call().ctx.rows.json_piece_bytes);
   CAIRN_TRY_VOID(status());
-  if (rows_.count > 1 || rows_.exploded()) rows_.start_over();
+  if (rows_.count > 1 || rows_.exploded()) rows_.clear_rows_for_rewrite();
   rows_.count = 1;
   rows_.reserve(changes.written.size());
   store(changes, event);
@@ -118,7 +118,7 @@ StoredSource::StoredSource(RowView& rows, std::string_view key_prefix, const Met
     return;
   }
   root_ = value_of(head->root);
-  allow_for(head->piece_bytes + head->root.size());
+  raise_step_limit_for(head->piece_bytes + head->root.size());
   inline_rows_ = in.rest();
   if (meta.version != 0)
     row_prefix_ = sharding::version_prefix(key_prefix, sharding::RowKind::kCollection, meta.version);

@@ -66,7 +66,7 @@ Result<void> run_arrinsert(Call& call) {
 }
 
 Result<void> run_arrindex(Call& call) {
-  if (call.argv.size() > 6) return refusal("ERR unknown argument " + cited(call.argv[6]));
+  if (call.argv.size() > 6) return refusal("ERR unknown argument " + quote_for_error(call.argv[6]));
   CAIRN_TRY(const Parsed parsed, value_argument(call, call.argv[3]));
   CAIRN_TRY(const int64_t start, optional_integer(call, 4, 0));
   CAIRN_TRY(const int64_t stop, optional_integer(call, 5, 0));
@@ -87,12 +87,12 @@ Result<void> run_arrindex(Call& call) {
 }
 
 Result<void> run_arrlen(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   return answer_counts(call, array_command(path));
 }
 
 Result<void> run_arrpop(Call& call) {
-  if (call.argv.size() > 4) return refusal("ERR unknown argument " + cited(call.argv[4]));
+  if (call.argv.size() > 4) return refusal("ERR unknown argument " + quote_for_error(call.argv[4]));
   CAIRN_TRY(const int64_t index, optional_integer(call, 3, -1));
   const PathCommand command = array_command(call.argv.size() > 2 ? call.argv[2] : ".", "json.arrpop");
   return run_path_command(call, command, [&](Target& target) -> Result<void> {
@@ -125,7 +125,7 @@ Result<void> run_arrtrim(Call& call) {
 }
 
 Result<void> run_objkeys(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   return run_path_command(call, object_command(path), [&](Target& target) -> Result<void> {
     call.reply.array(target.value.count);
     for (Items items(target.document, target.value); items.next() && target.document.spend_on_bytes(items.name.size());)
@@ -135,7 +135,7 @@ Result<void> run_objkeys(Call& call) {
 }
 
 Result<void> run_objlen(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   return answer_counts(call, object_command(path));
 }
 

@@ -133,7 +133,7 @@ Result<void> run_mget(Call& call) {
 }
 
 Result<void> run_type(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   if (call.reply.proto() == 3) call.reply.array(1);
   const PathCommand command{
       .path = path, .missing_path = PathCommand::Missing::kNil, .missing_key = PathCommand::Missing::kNil};
@@ -144,7 +144,7 @@ Result<void> run_type(Call& call) {
 }
 
 Result<void> run_resp(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   return run_path_command(call, {.path = path, .missing_key = PathCommand::Missing::kNil},
                           [&](Target& target) -> Result<void> {
                             answer_resp(call, target.document, target.value);
@@ -157,7 +157,7 @@ Result<void> run_debug(Call& call) {
     answer_help(*find_command("JSON.DEBUG"), call.reply);
     return {};
   }
-  CAIRN_TRY(const std::string_view text, last_path(call, 3));
+  CAIRN_TRY(const std::string_view text, trailing_path_or_root(call, 3));
   CAIRN_TRY(const Path path, path_argument(call, text));
   Document document(call, call.argv[2]);
   CAIRN_TRY_VOID(document.status());

@@ -51,7 +51,7 @@ Result<std::string> calculate(const Value& left, const Value& right, Arithmetic 
 
 Result<void> run_arithmetic(Call& call, Arithmetic arithmetic, std::string_view event) {
   CAIRN_TRY(const Parsed operand, value_argument(call, call.argv[3]));
-  if (!operand.value().is_number()) return refusal("ERR expected a number but found " + cited(call.argv[3]));
+  if (!operand.value().is_number()) return refusal("ERR expected a number but found " + quote_for_error(call.argv[3]));
   const bool resp3 = call.reply.proto() == 3;
   const size_t start = call.reply.size();
   std::string texts;  // In RESP2 the reply for a `$` path is the text of one JSON array.
@@ -94,7 +94,7 @@ Result<void> run_nummultby(Call& call) { return run_arithmetic(call, Arithmetic:
 Result<void> run_numpowby(Call& call) { return run_arithmetic(call, Arithmetic::kRaise, "json.numpowby"); }
 
 Result<void> run_toggle(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   const PathCommand command{.path = path, .fits = &is_boolean, .wanted = "bool", .event = "json.toggle"};
   return run_path_command(call, command, [&](Target& target) -> Result<void> {
     static constexpr char kFalse = static_cast<char>(Kind::kFalse), kTrue = static_cast<char>(Kind::kTrue);
@@ -106,10 +106,10 @@ Result<void> run_toggle(Call& call) {
 }
 
 Result<void> run_strappend(Call& call) {
-  if (call.argv.size() > 4) return refusal("ERR unknown argument " + cited(call.argv[4]));
+  if (call.argv.size() > 4) return refusal("ERR unknown argument " + quote_for_error(call.argv[4]));
   CAIRN_TRY(const Parsed parsed, value_argument(call, call.argv.back()));
   const Value tail = parsed.value();
-  if (!is_string(tail)) return refusal("ERR expected a JSON string but found " + cited(call.argv.back()));
+  if (!is_string(tail)) return refusal("ERR expected a JSON string but found " + quote_for_error(call.argv.back()));
   const PathCommand command{.path = call.argv.size() == 4 ? call.argv[2] : ".",
                             .fits = &is_string,
                             .wanted = "string",
@@ -122,7 +122,7 @@ Result<void> run_strappend(Call& call) {
 }
 
 Result<void> run_strlen(Call& call) {
-  CAIRN_TRY(const std::string_view path, last_path(call, 2));
+  CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   return run_path_command(call, {.path = path, .fits = &is_string, .wanted = "string"},
                           [&](Target& target) -> Result<void> {
                             call.count(target.value.count);

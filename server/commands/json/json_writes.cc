@@ -173,7 +173,7 @@ bool sets_root(const Document& document, const Assignment& assignment) {
 }
 
 // Finds the edits of an assignment, or the error that it would meet. False: the command answers nil.
-Result<bool> plan(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
+Result<bool> plan_assignment_edits(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
   CAIRN_TRY_VOID(document.status());
   if (sets_root(document, assignment)) return document.exists() ? !assignment.only_new : !assignment.only_existing;
   if (!document.exists() && assignment.only_existing) return false;
@@ -183,7 +183,7 @@ Result<bool> plan(Document& document, const Assignment& assignment, std::vector<
   if (assignment.only_new) return false;
   assignment.merges ? keep_distinct(matches) : keep_outermost(matches);
   for (const Match& match : matches) CAIRN_TRY_VOID(check_depth(match.place, assignment.value.depth));
-  document.allow_for(assignment.value.bytes.size());
+  document.raise_step_limit_for(assignment.value.bytes.size());
   Merger merger(document, edits);
   for (auto outer = matches.begin(); outer != matches.end();) {
     const auto next = std::find_if_not(outer, matches.end(), [&](const Match& one) { return outer->contains(one); });
@@ -198,7 +198,7 @@ Result<bool> plan(Document& document, const Assignment& assignment, std::vector<
 Result<bool> assign(Call& call, std::string_view key, const Assignment& assignment, std::string_view event) {
   Document document(call, key);
   std::vector<Edit> edits;
-  CAIRN_TRY(const bool applies, plan(document, assignment, edits));
+  CAIRN_TRY(const bool applies, plan_assignment_edits(document, assignment, edits));
   if (!applies) return false;
   CAIRN_TRY_VOID(sets_root(document, assignment) ? document.replace(assignment.value, event)
                                                  : document.edit(std::move(edits), event));
@@ -220,7 +220,7 @@ Result<void> check_assignments(Call& call, std::span<const Assignment> assignmen
     if (!seen.insert(key).second) continue;
     Document document(call, key);
     std::vector<Edit> edits;
-    if (const Result<bool> planned = plan(document, assignments[i], edits); !planned && call.ok())
+    if (const Result<bool> planned = plan_assignment_edits(document, assignments[i], edits); !planned && call.ok())
       return planned.error();
   }
   return call.ok() ? Result<void>() : Error{};
@@ -250,7 +250,7 @@ Result<void> run_set(Call& call) {
 }
 
 Result<void> run_merge(Call& call) {
-  if (call.argv.size() > 4) return refusal("ERR unknown option " + cited(call.argv[4]));
+  if (call.argv.size() > 4) return refusal("ERR unknown option " + quote_for_error(call.argv[4]));
   CAIRN_TRY(Assignment assignment, parse_assignment(call, 1));
   assignment.merges = true;
   return answer_assignment(call, assignment, "json.merge");
@@ -276,7 +276,7 @@ Result<void> run_mset(Call& call) {
 }
 
 Result<void> run_del(Call& call) {
-  CAIRN_TRY(const std::string_view text, last_path(call, 2));
+  CAIRN_TRY(const std::string_view text, trailing_path_or_root(call, 2));
   CAIRN_TRY(const Path path, path_argument(call, text));
   Document document(call, call.argv[1]);
   CAIRN_TRY_VOID(document.status());
@@ -300,7 +300,7 @@ Result<void> run_del(Call& call) {
 }
 
 Result<void> run_clear(Call& call) {
-  CAIRN_TRY(const std::string_view text, last_path(call, 2));
+  CAIRN_TRY(const std::string_view text, trailing_path_or_root(call, 2));
   CAIRN_TRY(const Path path, path_argument(call, text));
   Document document(call, call.argv[1]);
   CAIRN_TRY_VOID(document.status());

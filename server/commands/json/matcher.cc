@@ -202,7 +202,9 @@ class Matcher {
     if (pattern.size() > kPatternBytesMax) source_.fail("ERR a pattern may have 1024 bytes");
     if (source_.stopped() || !source_.spend(steps_to_compile(pattern))) return nullptr;
     std::shared_ptr<const RE2> compiled = compiled_pattern(pattern);
-    if (!compiled->ok()) source_.fail("ERR the pattern " + cited(pattern) + " is invalid: " + cited(compiled->error()));
+    if (!compiled->ok())
+      source_.fail("ERR the pattern " + quote_for_error(pattern) +
+                   " is invalid: " + quote_for_error(compiled->error()));
     if (!compiled->ok() || !source_.spend(kStepsOfInstruction * static_cast<uint64_t>(compiled->ProgramSize())))
       return nullptr;
     if (patterns_.size() == kPatternsKept) patterns_.clear();

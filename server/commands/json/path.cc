@@ -44,7 +44,8 @@ class PathParser {
   bool expect(bool condition, std::string_view what) {
     if (condition) return true;
     if (fault_.empty())
-      fault_ = fmt::format("ERR the path {} needs {} at byte {}", cited(text_), what, text_.size() - rest_.size());
+      fault_ =
+          fmt::format("ERR the path {} needs {} at byte {}", quote_for_error(text_), what, text_.size() - rest_.size());
     rest_ = {};
     return false;
   }

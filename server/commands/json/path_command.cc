@@ -31,7 +31,7 @@ Result<void> answer_legacy_read(Call& call, const PathCommand& command, Document
 }  // namespace
 
 Error no_such_path(std::string_view path, std::string_view alternative) {
-  return refusal(fmt::format("ERR Path {} does not exist{}", cited(path), alternative));
+  return refusal(fmt::format("ERR Path {} does not exist{}", quote_for_error(path), alternative));
 }
 
 Result<Path> path_argument(Call& call, std::string_view text) {
@@ -50,8 +50,8 @@ Result<int64_t> integer_argument(std::string_view text) {
   return number;
 }
 
-Result<std::string_view> last_path(const Call& call, size_t at) {
-  if (call.argv.size() > at + 1) return refusal("ERR unknown argument " + cited(call.argv[at + 1]));
+Result<std::string_view> trailing_path_or_root(const Call& call, size_t at) {
+  if (call.argv.size() > at + 1) return refusal("ERR unknown argument " + quote_for_error(call.argv[at + 1]));
   return call.argv.size() > at ? call.argv[at] : ".";
 }
 

@@ -16,7 +16,7 @@ Result<Path> path_argument(Call& call, std::string_view text);
 Result<Parsed> value_argument(Call& call, std::string_view text);
 Result<int64_t> integer_argument(std::string_view text);
 // Returns the argument `at`, which must be the last one, or the legacy path of the root if the command ends before.
-Result<std::string_view> last_path(const Call& call, size_t at);
+Result<std::string_view> trailing_path_or_root(const Call& call, size_t at);
 // Fails if a value of this depth would lie too deep at `place`.
 Result<void> check_depth(const Place& place, size_t depth);
 

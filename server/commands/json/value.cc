@@ -82,11 +82,13 @@ void Source::fail(std::string_view error) {
 
 [[gnu::noinline]] void Source::fail_as_corrupt() { fail(kCorruptRow); }
 
-void Source::allow_for(size_t bytes) { steps_max_ = std::min(steps_max_ + kStepsOfStoredByte * bytes, kStepsMax); }
+void Source::raise_step_limit_for(size_t bytes) {
+  steps_max_ = std::min(steps_max_ + kStepsOfStoredByte * bytes, kStepsMax);
+}
 
 uint64_t Source::work_done() const { return (paid_steps_ + unpaid_steps_) / kStepsOfWorkUnit; }
 
-[[gnu::noinline]] void Source::pay() {
+[[gnu::noinline]] void Source::charge_pending_steps() {
   paid_steps_ += unpaid_steps_;
   if (paid_steps_ > steps_max_)
     fail("ERR the command looks at the values of the document too often; simplify its path");
@@ -124,7 +126,7 @@ Items::Items(Source& source, const Value& container, uint64_t first)
   if (!container.split) run_end_ = container.count;
 }
 
-[[gnu::noinline]] bool Items::enter_run() {
+[[gnu::noinline]] bool Items::load_next_piece() {
   while (!runs_.at_end() && source_.spend(1)) {
     const Run run = read_run(runs_);
     next_index_ = run_end_;
@@ -141,7 +143,7 @@ Items::Items(Source& source, const Value& container, uint64_t first)
 
 [[gnu::flatten]] bool Items::next() {
   do {
-    if (next_index_ == run_end_ && !enter_run()) return false;
+    if (next_index_ == run_end_ && !load_next_piece()) return false;
     if (named_) name = items_.bytes();
     read_value(items_, value);
     if (!items_.ok()) source_.fail_as_corrupt();

@@ -78,12 +78,12 @@ class Source {
   // Counts work, of which looking at one item is one step. False: the walk must end.
   [[gnu::always_inline]] bool spend(uint64_t steps) {
     unpaid_steps_ += steps;
-    if (unpaid_steps_ >= kStepsPaidTogether) pay();
+    if (unpaid_steps_ >= kStepsPaidTogether) charge_pending_steps();
     return !stopped_;
   }
   bool spend_on_bytes(size_t bytes) { return spend(1 + bytes / kBytesOfStep); }
   // The limit on the steps of a command grows with the bytes of its document and of its arguments.
-  void allow_for(size_t bytes);
+  void raise_step_limit_for(size_t bytes);
   uint64_t work_done() const;  // Returns the steps so far, in units of the WorkBudget.
 
   std::optional<std::string_view> piece(uint64_t id);  // None: the piece is not in memory, or the walk has failed.
@@ -97,7 +97,7 @@ class Source {
  private:
   friend class Items;
   static constexpr uint64_t kStepsPaidTogether = 256, kBytesOfStep = 16;
-  void pay();
+  void charge_pending_steps();
 
   WorkBudget& work_;
   std::string error_;
@@ -121,7 +121,7 @@ class Items {
   Value value;
 
  private:
-  bool enter_run();
+  bool load_next_piece();
 
   Source& source_;
   Decoder runs_{{}}, items_{{}};

@@ -42,7 +42,7 @@ void pop_elements(Call& call, List& list, End end, int64_t wanted, bool as_array
   if (as_array) call.reply.array(count);
   if (count == 0) return;
   write_elements(call, list, slice_at(end, list, count), end);
-  list.cut(end, count);
+  list.remove_from_end(end, count);
   save_list(list, pop_event(end));
 }
 
@@ -69,7 +69,7 @@ void move_element(Call& call, End from_end, End to_end) {
     moved = element;
     return call.item(element);
   });
-  from.cut(from_end, 1);
+  from.remove_from_end(from_end, 1);
   to.push(to_end, moved);
   from.save();
   if (other) other->save();
@@ -110,7 +110,7 @@ bool parse_position_search(Call& call, PositionSearch& search) {
   for (size_t at = 3; at < call.argv.size(); at += 2) {
     if (at + 1 == call.argv.size()) return call.reject(kSyntaxError);
     if (call.is(at, "RANK")) {
-      if (!call.negatable(at + 1, search.rank)) return false;
+      if (!call.parse_negatable_integer(at + 1, search.rank)) return false;
       if (search.rank != 0) continue;
       return call.reject(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start "
@@ -192,8 +192,8 @@ void run_ltrim(Call& call) {
   if (!list.usable()) return;
   if (list.size() == 0) return call.reply.ok();
   const Slice kept = slice_of(start, stop, list.size());
-  list.cut(End::kHigh, list.size() - kept.first - kept.count);
-  list.cut(End::kLow, kept.first);
+  list.remove_from_end(End::kHigh, list.size() - kept.first - kept.count);
+  list.remove_from_end(End::kLow, kept.first);
   save_list(list, "ltrim");
   call.reply.ok();
 }
@@ -242,7 +242,7 @@ void run_lrem(Call& call) {
   });
   call.count(leading + inner.size());
   if (leading + inner.size() == 0 || !call.ok()) return;
-  list.cut(from, leading);
+  list.remove_from_end(from, leading);
   list.erase(inner);
   save_list(list, "lrem");
 }

@@ -80,7 +80,7 @@ void List::renumber() {
     return bytes <= kRenumberedBytesMax;
   });
   if (bytes > kRenumberedBytesMax) return;
-  cut(End::kLow, size());
+  remove_from_end(End::kLow, size());
   for (const std::string& element : elements) push(End::kHigh, element);
 }
 
@@ -168,7 +168,7 @@ void List::push(End end, std::string_view element) {
 void List::set(uint64_t index, std::string_view element) { put(row_at(index), element); }
 
 // A row of level 1 stays with a difference of 0: it marks a block that may have gaps and fractions.
-void List::add_difference(uint64_t position, int64_t change) {
+void List::adjust_block_counts(uint64_t position, int64_t change) {
   for (int level = 1; level <= kBlockLevels; ++level) {
     const std::string row = difference_row(level, position);
     const auto before = rows_.get(row);
@@ -191,7 +191,7 @@ void List::insert(std::string_view below, std::string_view above, std::string_vi
   const uint64_t position = position_of(below);
   const std::string_view bound = position_of(above) == position ? above.substr(kFractionAt) : "";
   put(position_row(position) + fraction_between(below.substr(kFractionAt), bound), element);
-  add_difference(position, 1);
+  adjust_block_counts(position, 1);
   ++rows_.count;
 }
 
@@ -202,12 +202,12 @@ void List::erase(std::span<const std::string> rows) {
     --change;
     const uint64_t block = block_start(1, position_of(rows[i]));
     if (i + 1 < rows.size() && block_start(1, position_of(rows[i + 1])) == block) continue;
-    add_difference(block, std::exchange(change, 0));
+    adjust_block_counts(block, std::exchange(change, 0));
   }
   rows_.count -= rows.size();
 }
 
-void List::cut(End end, uint64_t count) {
+void List::remove_from_end(End end, uint64_t count) {
   if (count == size()) {
     rows_.drop(/*keep_expiry=*/true);
     first_ = end_ = kMiddle;
@@ -224,7 +224,7 @@ void List::cut(End end, uint64_t count) {
     cut_edited_blocks(low ? Interval{position_row(from), row} : Interval{next_name(row), position_row(to)}, from, to,
                       survivor);
   }
-  rows_.discard_passed(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
+  rows_.discard_rows_between(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
   // Removed elements otherwise stay on disk until their whole block is dead. In a short list, such as a capped one,
   // they would take many times the space of the live ones.
   if (large_elements_ || size() - count < kBlockSize) {
@@ -246,7 +246,7 @@ void List::cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, u
     const std::vector<std::string> dead = rows_.names(inside, End::kLow, kAllRows);
     for (const std::string& row : dead) rows_.remove(row);
     const uint64_t positions = std::min(to, behind) - std::max(from, start);
-    if (positions != dead.size()) add_difference(start, static_cast<int64_t>(positions - dead.size()));
+    if (positions != dead.size()) adjust_block_counts(start, static_cast<int64_t>(positions - dead.size()));
     if (start == block_start(1, survivor)) continue;
     rows_.remove(mark);
     --edited_blocks_;

@@ -27,7 +27,7 @@ class List {
   void read(Slice slice, End from, const Collection::Visit& visit);
 
   void push(End end, std::string_view element);
-  void cut(End end, uint64_t count);  // Removes `count` elements from one end. Requires: count <= size().
+  void remove_from_end(End end, uint64_t count);  // Removes `count` elements from one end. Requires: count <= size().
   void set(uint64_t index, std::string_view element);
   // `below` and `above` are the rows of two neighbours.
   void insert(std::string_view below, std::string_view above, std::string_view element);
@@ -41,7 +41,7 @@ class List {
   std::string row_at(uint64_t index);
   bool descend(int level, uint64_t& position, uint64_t& index);
   void put(std::string_view row, std::string_view element);
-  void add_difference(uint64_t position, int64_t change);
+  void adjust_block_counts(uint64_t position, int64_t change);
   void cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor);
   void renumber();
 

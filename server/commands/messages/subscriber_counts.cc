@@ -47,7 +47,7 @@ void SubscriberCounts::set(NodeId node, Topic topic, std::string_view name, uint
   entry->second[node] = listeners;
   if (listeners == 0) entry->second.erase(node);
   if (entry->second.empty()) all.erase(entry);
-  note_topics();
+  update_active_topics_mask();
 }
 
 void SubscriberCounts::forget(NodeId node) {
@@ -58,10 +58,10 @@ void SubscriberCounts::forget(NodeId node) {
       at = at->second.empty() ? all.erase(at) : std::next(at);
     }
   }
-  note_topics();
+  update_active_topics_mask();
 }
 
-void SubscriberCounts::note_topics() {
+void SubscriberCounts::update_active_topics_mask() {
   uint32_t topics = 0;
   for (size_t i = 0; i < kTopics; ++i) topics |= names_[i].empty() ? 0 : bit(static_cast<Topic>(i));
   topics_ = topics;

@@ -44,7 +44,7 @@ class SubscriberCounts {
   static constexpr uint32_t bit(Topic topic) { return 1u << static_cast<unsigned>(topic); }
   template <class Visit>
   void visit_receivers(Notice::Kind kind, std::string_view channel, Visit visit) const;
-  void note_topics();
+  void update_active_topics_mask();
 
   mutable std::mutex mutex_;  // It guards changes of `names_`, and reads by other threads.
   std::array<Names, kTopics> names_;

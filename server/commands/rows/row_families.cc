@@ -12,7 +12,7 @@ bool lies_under_retention(std::string_view row_key) {
   return row_key.size() >= sizeof(uint32_t) && has_retention({get_big_u32(row_key.data())});
 }
 
-bool is_mortal_block(std::string_view row_key) {
+bool is_block_under_retention(std::string_view row_key) {
   return lies_under_retention(row_key) && sharding::is_block_row(row_key);
 }
 
@@ -36,6 +36,6 @@ std::string_view group_of_row(std::string_view row_key) {
 }
 }  // namespace
 
-storage::RowFamilies row_families() { return {&is_mortal_block, &family_under, &group_of_row}; }
+storage::RowFamilies row_families() { return {&is_block_under_retention, &family_under, &group_of_row}; }
 
 }  // namespace cairn::server

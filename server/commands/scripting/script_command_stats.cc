@@ -9,7 +9,7 @@ namespace {
 std::string kind_of_error(std::string_view line) { return std::string(line.substr(1, line.find(' ') - 1)); }
 }  // namespace
 
-void ScriptCommandStats::note(const Invocation& command, bool ran, std::string_view reply) {
+void ScriptCommandStats::count_command(const Invocation& command, bool ran, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (failed) {
     last_error_ = reply.substr(0, reply.find('\r'));

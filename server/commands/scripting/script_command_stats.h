@@ -29,7 +29,7 @@ class ScriptCommandStats {
   Denials denials;
 
   // `ran`: the command has passed the checks of a script.
-  void note(const Invocation& command, bool ran, std::string_view reply);
+  void count_command(const Invocation& command, bool ran, std::string_view reply);
   // The session counts the script's reply. So an error that the script passes on is not counted here.
   void finish(std::string_view reply);
   bool empty() const { return counts_.empty() && errors_.empty(); }

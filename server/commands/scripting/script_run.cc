@@ -97,7 +97,7 @@ class ScriptRun final : private lua::Host {
     const CommandSpec* spec = command.spec;
     if (const std::string error = objection(command); !error.empty()) {
       reply.error(error);
-      calls_.note(command, false, std::string_view(text).substr(start));
+      calls_.count_command(command, false, std::string_view(text).substr(start));
       return true;
     }
     if ((command.flags() & kDenyOom) != 0 && !check_disk_space()) return false;
@@ -113,7 +113,7 @@ class ScriptRun final : private lua::Host {
     const EvalStatus status = evaluate(inner, *spec, argv);
     ctx_.keyspace = inner.keyspace;  // SELECT holds until the script ends
     ctx_.database = inner.database;
-    if (status == EvalStatus::kDone) calls_.note(command, true, std::string_view(text).substr(start));
+    if (status == EvalStatus::kDone) calls_.count_command(command, true, std::string_view(text).substr(start));
     if (status == EvalStatus::kRefused) refusal_ = text.substr(start);
     return status == EvalStatus::kDone && end_command() && within_limits() &&
            spend((reply.size() - start + ctx_.rows.written().bytes - written) / kBytesInStep);
@@ -156,7 +156,7 @@ class ScriptRun final : private lua::Host {
 
   std::optional<acl::Denial> denial_of(const Invocation& command) const {
     return selectors_ == nullptr ? std::nullopt
-                                 : acl::authorize(*selectors_, command, acl::AccessContext(number_of(ctx_)));
+                                 : acl::find_denial(*selectors_, command, acl::AccessContext(number_of(ctx_)));
   }
 
   std::string deny(const acl::Denial& denial) {
@@ -234,7 +234,7 @@ class ScriptRun final : private lua::Host {
       if (own != first_slot_) ctx_.rows.crossed_slots = true;
       if (any_slot || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
-    for (const std::string_view head : pattern_heads(spec, argv)) foreign = foreign || !call_.may_use(head);
+    for (const std::string_view head : sort_pattern_prefixes(spec, argv)) foreign = foreign || !call_.may_use(head);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
     elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
     if (any_slot || !elsewhere) {

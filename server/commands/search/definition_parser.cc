@@ -209,7 +209,7 @@ class DefinitionParser {
     }
     if (in_.take("GEOSHAPE")) failure_.refuse("GEOSHAPE fields");
     // Either word may be the misspelt one, so the error names both.
-    const std::string next = in_.more() ? cited(in_.word()) : "nothing";
+    const std::string next = in_.more() ? quote_for_error(in_.word()) : "nothing";
     failure_.fail("ERR ", field_.name, " is no option here, and " + next + " behind it is no type of a field");
   }
 

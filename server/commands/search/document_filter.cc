@@ -43,7 +43,7 @@ bool DocumentFilter::passes(Document& document, uint64_t& work) const {
     row[slot] = number ? Value::of_number(*number) : Value::of_text(*text);
     // A boolean of JSON is 1 or 0, as in the FILTER of an aggregation.
     if (field.path == nullptr || (*text != "true" && *text != "false")) continue;
-    if (const Result<Shown> shown = shown_at(document, *field.path, false); shown && shown->number)
+    if (const Result<Shown> shown = display_value_at_path(document, *field.path, false); shown && shown->number)
       row[slot] = Value::of_number(*shown->number);
   }
   const bool passed = expression_.evaluate(row, stack, own).is_true() && own.ok();

@@ -9,7 +9,7 @@ namespace cairn::server::search {
 namespace {
 constexpr std::string_view kHasWrongJsonType = " has a value of the wrong type";
 
-std::optional<std::string> shown_alone(json::Source& source, const json::Value& value) {
+std::optional<std::string> display_text_of_json(json::Source& source, const json::Value& value) {
   if (value.kind == json::Kind::kNull) return std::nullopt;
   if (value.is_boolean()) return value.kind == json::Kind::kTrue ? "1" : "0";
   if (value.kind == json::Kind::kDouble) return number_text(value.number());
@@ -95,12 +95,12 @@ void FieldValues::read(Document& document, const Field& field) {
   if (!document.walk_json(std::ref(walk)).empty()) fault_ = " cannot be followed in the document";
 }
 
-Result<Shown> shown_at(Document& document, const JsonPath& path, bool all_matches) {
+Result<Shown> display_value_at_path(Document& document, const JsonPath& path, bool all_matches) {
   Shown shown;
   const auto first = [&](const JsonRoot& root) {
     json::visit_matches(root.source, root.value, path.steps,
                         [&](const json::Value& value, const json::Place& /*place*/) {
-                          shown.text = shown_alone(root.source, value);
+                          shown.text = display_text_of_json(root.source, value);
                           if (value.is_number()) shown.number = value.number();
                           if (value.is_boolean()) shown.number = value.kind == json::Kind::kTrue ? 1 : 0;
                           return false;

@@ -46,6 +46,6 @@ struct Shown {
   std::optional<double> number;  // The first match alone is shown, and it is a number or a boolean.
   uint64_t work = 0;             // The cost of the walk, in units of 0.1 us.
 };
-Result<Shown> shown_at(Document& document, const JsonPath& path, bool all_matches);
+Result<Shown> display_value_at_path(Document& document, const JsonPath& path, bool all_matches);
 
 }  // namespace cairn::server::search

@@ -124,7 +124,7 @@ Value lower_case_value(Arguments in) {
 }
 
 Value upper_case_value(Arguments in) {
-  raise_case(in[0].text);
+  convert_to_upper_case(in[0].text);
   return std::move(in[0]);
 }
 

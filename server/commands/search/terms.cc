@@ -35,7 +35,7 @@ class TermMaker {
     const Field& field = index_.fields[number];
     std::vector<std::string>& terms = made_.terms;
     if ((bytes_ += values.bytes()) > kIndexedBytesMax) return fail("the indexed values have more than 1048576 bytes");
-    if (!values.fault().empty()) fail(cited(field.name).append(values.fault()));
+    if (!values.fault().empty()) fail(quote_for_error(field.name).append(values.fault()));
     if (values.items().empty() && field.index_missing) terms.push_back(missing_term(number));
     const auto before = static_cast<ptrdiff_t>(terms.size());
     for (const std::string_view value : values.items()) add_value(number, value);
@@ -58,13 +58,15 @@ class TermMaker {
     const Field& field = index_.fields[number];
     if (field.type == FieldType::kNumeric) {
       const auto parsed = number_in(value);
-      parsed ? made_.terms.push_back(number_term(number, *parsed)) : fail(cited(field.name) + " is not a number");
+      parsed ? made_.terms.push_back(number_term(number, *parsed))
+             : fail(quote_for_error(field.name) + " is not a number");
     } else if (field.type == FieldType::kGeo) {
       const auto point = point_in(value);
       point ? made_.terms.push_back(number_term(number, static_cast<double>(cell_of(*point))))
-            : fail(cited(field.name) + " is not a longitude and a latitude");
+            : fail(quote_for_error(field.name) + " is not a longitude and a latitude");
     } else if (field.type == FieldType::kVector) {
-      if (value.size() != field.vector.bytes()) fail(cited(field.name) + " is not a vector of the field's size");
+      if (value.size() != field.vector.bytes())
+        fail(quote_for_error(field.name) + " is not a vector of the field's size");
     } else {
       made_.split_bytes += value.size();
       add_pieces(number, Pieces(index_, field, value, buffer_));

@@ -132,7 +132,7 @@ void fold_case(std::string& text, CaseFolding folding) {
   flip_ascii_letters(text, 'A');
 }
 
-void raise_case(std::string& text) {
+void convert_to_upper_case(std::string& text) {
   map_beyond_ascii(text, capital_of);
   flip_ascii_letters(text, 'a');
 }

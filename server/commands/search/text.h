@@ -16,7 +16,7 @@ std::string unescaped_tag(std::string_view text);
 
 // These change each letter to its one small letter or capital. Bytes that are no UTF-8 stay.
 void fold_case(std::string& text, CaseFolding folding);
-void raise_case(std::string& text);
+void convert_to_upper_case(std::string& text);
 
 std::optional<double> number_in(std::string_view text);  // Parses a decimal number or an infinity, but never NaN.
 std::string number_text(double number);                  // Returns the shortest text that parses to the same number.

@@ -17,7 +17,7 @@ void Failure::fail(std::string_view message) {
 }
 
 void Failure::fail(std::string_view before, std::string_view users_text, std::string_view behind) {
-  if (!failed()) message_.append(before).append(cited(users_text)).append(behind);
+  if (!failed()) message_.append(before).append(quote_for_error(users_text)).append(behind);
 }
 
 void Failure::refuse(std::string_view feature) {

@@ -19,18 +19,18 @@ double scaled_up(double mean) {
 }
 
 // The line through `a` and `b` has this value at `ms`.
-double on_line(Sample a, Sample b, uint64_t ms) {
+double interpolate_at(Sample a, Sample b, uint64_t ms) {
   if (ms == a.ms) return a.value;
   if (ms == b.ms) return b.value;
   return a.value + (b.value - a.value) * static_cast<double>(ms - a.ms) / static_cast<double>(b.ms - a.ms);
 }
 
-double mean_on_line(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
-  return (on_line(a, b, from_ms) + on_line(a, b, to_ms)) / 2;
+double interpolated_mean(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
+  return (interpolate_at(a, b, from_ms) + interpolate_at(a, b, to_ms)) / 2;
 }
 
 double area_under(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
-  return from_ms == to_ms ? 0 : mean_on_line(a, b, from_ms, to_ms) * static_cast<double>(to_ms - from_ms);
+  return from_ms == to_ms ? 0 : interpolated_mean(a, b, from_ms, to_ms) * static_cast<double>(to_ms - from_ms);
 }
 }  // namespace
 
@@ -179,9 +179,9 @@ void SampleDownsampler::fill(uint64_t until_ms, const std::optional<Sample>& nex
        start_ms = std::exchange(end_ms, end_ms + query_.bucket_ms)) {
     if (aggregator_ == Aggregator::kTwa && previous_ && next) {
       const uint64_t from_ms = std::max(start_ms, query_.from_ms), to_ms = std::min(end_ms, query_.to_ms);
-      value = mean_on_line(*previous_, *next, from_ms, to_ms);
+      value = interpolated_mean(*previous_, *next, from_ms, to_ms);
       if (!std::isfinite(value))
-        value = scaled_up(mean_on_line(scaled_down(*previous_), scaled_down(*next), from_ms, to_ms));
+        value = scaled_up(interpolated_mean(scaled_down(*previous_), scaled_down(*next), from_ms, to_ms));
     }
     emit_bucket(start_ms, value);
   }

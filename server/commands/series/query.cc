@@ -92,10 +92,10 @@ std::string_view QueryParser::take_option(OptionReader& options) {
   needs_buckets_ = needs_buckets_ || options.is("ALIGN") || options.is("BUCKETTIMESTAMP") || options.is("EMPTY");
   query_.latest = query_.latest || options.is("LATEST");
   query_.empty = query_.empty || options.is("EMPTY");
-  if (options.is("FILTER_BY_TS")) return take_times(options);
-  if (options.is("ALIGN")) return take_alignment(options.value());
-  if (options.is("BUCKETTIMESTAMP")) return take_stamp(options.value());
-  if (options.is("AGGREGATION")) return take_aggregators(options.value(0), options.value(1));
+  if (options.is("FILTER_BY_TS")) return parse_timestamp_filter(options);
+  if (options.is("ALIGN")) return parse_alignment(options.value());
+  if (options.is("BUCKETTIMESTAMP")) return parse_bucket_timestamp(options.value());
+  if (options.is("AGGREGATION")) return parse_aggregators(options.value(0), options.value(1));
   if (options.is("COUNT") && (!parse_time(options.value(), query_.count) || query_.count == 0))
     return "ERR TSDB: Invalid COUNT value";
   if (!options.is("FILTER_BY_VALUE")) return {};
@@ -109,7 +109,7 @@ std::string_view QueryParser::finish() const {
                                                       : "";
 }
 
-std::string_view QueryParser::take_times(OptionReader& options) {
+std::string_view QueryParser::parse_timestamp_filter(OptionReader& options) {
   std::vector<uint64_t>& times = query_.only_times.emplace();
   for (uint64_t ms = 0; !options.rest().empty() && parse_time(options.rest()[0], ms); options.take(1)) {
     if (times.size() == kFilterTimesMax) return "ERR TSDB: FILTER_BY_TS takes at most 128 timestamps";
@@ -119,7 +119,7 @@ std::string_view QueryParser::take_times(OptionReader& options) {
   return times.empty() ? "ERR TSDB: FILTER_BY_TS one or more arguments are missing" : "";
 }
 
-std::string_view QueryParser::take_aggregators(std::string_view names, std::string_view duration) {
+std::string_view QueryParser::parse_aggregators(std::string_view names, std::string_view duration) {
   query_.aggregators.clear();
   for (size_t at = 0; at <= names.size();) {
     if (query_.aggregators.size() == kAggregatorsMax) return "ERR TSDB: a query takes at most 16 aggregators";
@@ -132,13 +132,13 @@ std::string_view QueryParser::take_aggregators(std::string_view names, std::stri
   return {};
 }
 
-std::string_view QueryParser::take_alignment(std::string_view word) {
+std::string_view QueryParser::parse_alignment(std::string_view word) {
   query_.align_ms = means_start(word) ? query_.from_ms : query_.to_ms;
   const bool valid = means_start(word) || means_end(word) || parse_time(word, query_.align_ms);
   return valid ? "" : "ERR TSDB: unknown ALIGN parameter";
 }
 
-std::string_view QueryParser::take_stamp(std::string_view word) {
+std::string_view QueryParser::parse_bucket_timestamp(std::string_view word) {
   if (means_start(word) || equals_ignoring_case(word, "LOW")) {
     query_.stamp = Query::Stamp::kStart;
   } else if (means_end(word) || equals_ignoring_case(word, "HIGH")) {

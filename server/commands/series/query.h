@@ -48,10 +48,10 @@ class QueryParser {
   std::string_view finish() const;
 
  private:
-  std::string_view take_times(OptionReader& options);
-  std::string_view take_aggregators(std::string_view names, std::string_view duration);
-  std::string_view take_alignment(std::string_view word);
-  std::string_view take_stamp(std::string_view word);
+  std::string_view parse_timestamp_filter(OptionReader& options);
+  std::string_view parse_aggregators(std::string_view names, std::string_view duration);
+  std::string_view parse_alignment(std::string_view word);
+  std::string_view parse_bucket_timestamp(std::string_view word);
 
   Query& query_;
   bool needs_buckets_ = false;

@@ -213,7 +213,7 @@ void run_query(const QuerySource& source, const Query& query, const Series::Piec
   query.aggregators.size() > 1 ? run_each_aggregator(source, query, visit) : QueryRun(source, query).run(visit);
 }
 
-std::optional<Sample> nearest_number(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
+std::optional<Sample> first_non_nan_sample(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
   Query numbers;
   numbers.aggregators = {Aggregator::kTwa};
   const QuerySource source{series};

@@ -62,7 +62,7 @@ std::optional<uint64_t> find_complete_from(Series& source, const Rule& rule, uin
 }
 
 // Runs before a late sample is added. No rule computes a bucket again whose samples are lost.
-void protect_lost_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) {
+void exclude_incomplete_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) {
   for (size_t i = 0; i < source.settings().rules.size(); ++i) {
     const Rule& rule = source.settings().rules[i];
     if (rule.bucket(late_ms).end_ms > newest_ms) continue;
@@ -74,7 +74,7 @@ void protect_lost_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) 
 // The newest samples, from `deleted_from_ms` on, have gone. A rule that was made behind a sample far ahead sees the
 // samples that come from now on. But a bucket of the destination that the source has not closed is the only trace of
 // lost samples, so the rule begins behind it.
-uint64_t since_after_deletion(Series& source, const Rule& rule, uint64_t deleted_from_ms) {
+uint64_t rule_start_after_deletion(Series& source, const Rule& rule, uint64_t deleted_from_ms) {
   const std::optional<Sample> newest = source.head().newest;
   Partner partner(source, rule.destination, Partner::Role::kDestination);
   if (Series* const destination = partner.get()) {
@@ -87,9 +87,9 @@ uint64_t since_after_deletion(Series& source, const Rule& rule, uint64_t deleted
 }
 
 // Runs before the bound of RETENTION may fall. A rule whose destination has gone must not keep hidden samples.
-void drop_ended_rules(Series& source) {
+void drop_rules_without_destination(Series& source) {
   if (!source.head().has_rules || source.retained_from_ms() == 0) return;
-  std::vector<Rule> rules = living_rules(source);
+  std::vector<Rule> rules = rules_with_existing_destination(source);
   if (rules.size() != source.settings().rules.size()) source.change_settings().rules = std::move(rules);
 }
 
@@ -135,7 +135,7 @@ struct Change {
 };
 
 // False: the rule has lost its destination.
-bool follow_rule(Series& source, const Rule& rule, Change change) {
+bool apply_compaction_rule(Series& source, const Rule& rule, Change change) {
   const uint64_t seen_ms = rule.seen_from_ms(change.retained_from_ms);
   if (change.last_ms < seen_ms) return true;
   const std::optional<Sample>& newest = source.head().newest;
@@ -145,9 +145,9 @@ bool follow_rule(Series& source, const Rule& rule, Change change) {
   const uint64_t emptied_from_ms = rule.bucket(change.first_ms).start_ms, emptied_to_ms = change.last_ms;
   if (rule.aggregator == Aggregator::kTwa && !change.closes) {  // the line changes up to both neighbours
     const auto before =
-        change.first_ms > 0 ? nearest_number(source, seen_ms, change.first_ms - 1, End::kHigh) : std::nullopt;
+        change.first_ms > 0 ? first_non_nan_sample(source, seen_ms, change.first_ms - 1, End::kHigh) : std::nullopt;
     if (before) change.first_ms = before->ms;
-    if (const auto behind = nearest_number(source, change.last_ms + 1, kTimeMax, End::kLow))
+    if (const auto behind = first_non_nan_sample(source, change.last_ms + 1, kTimeMax, End::kLow))
       change.last_ms = behind->ms;
   }
   if (!change.reopens) {
@@ -165,16 +165,16 @@ bool follow_rule(Series& source, const Rule& rule, Change change) {
   return true;
 }
 
-void follow_rules(Series& source, const Change& change) {
+void apply_compaction_rules(Series& source, const Change& change) {
   for (size_t i = 0; i < source.settings().rules.size();) {
-    if (follow_rule(source, source.settings().rules[i], change)) {
+    if (apply_compaction_rule(source, source.settings().rules[i], change)) {
       ++i;
     } else {
       std::vector<Rule>& rules = source.change_settings().rules;
       rules.erase(rules.begin() + static_cast<ptrdiff_t>(i));
     }
   }
-  source.note_open_buckets();
+  source.update_next_bucket_close();
 }
 }  // namespace
 
@@ -183,37 +183,37 @@ std::string_view add_sample(Series& series, Sample sample, Policy policy) {
   const uint64_t retained_ms = series.retained_from_ms();
   std::string_view error = series.refusal_of(sample.ms);
   if (error.empty() && series.head().has_rules && before && sample.ms < before->ms)
-    protect_lost_buckets(series, sample.ms, before->ms);
+    exclude_incomplete_buckets(series, sample.ms, before->ms);
   if (error.empty()) error = series.put(sample, policy);
   if (!error.empty() || !series.head().has_rules) return error;
   if (!before) {
-    series.note_open_buckets();
+    series.update_next_bucket_close();
   } else if (sample.ms <= before->ms) {
-    follow_rules(series, {sample.ms, sample.ms, retained_ms});
+    apply_compaction_rules(series, {sample.ms, sample.ms, retained_ms});
   } else if (sample.ms >= series.head().closes_ms) {
-    follow_rules(series,
-                 {.first_ms = before->ms, .last_ms = before->ms, .retained_from_ms = retained_ms, .closes = true});
+    apply_compaction_rules(
+        series, {.first_ms = before->ms, .last_ms = before->ms, .retained_from_ms = retained_ms, .closes = true});
   }
   return {};
 }
 
 void change_options(Series& series, const Options& options) {
-  if (options.retention_ms != series.head().options.retention_ms) drop_ended_rules(series);
+  if (options.retention_ms != series.head().options.retention_ms) drop_rules_without_destination(series);
   series.set_options(options);
 }
 
 uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
-  if (to_ms >= series.head().newest.value_or(Sample()).ms) drop_ended_rules(series);
+  if (to_ms >= series.head().newest.value_or(Sample()).ms) drop_rules_without_destination(series);
   const uint64_t retained_ms = series.retained_from_ms();
   const Series::Removed removed = series.remove(from_ms, to_ms);
   if (removed.count == 0 || !series.head().has_rules) return removed.count;
   const std::optional<Sample> newest = series.head().newest;
   const bool reopens = !newest || newest->ms < removed.last_ms;
   const uint64_t first_ms = newest ? std::min(removed.first_ms, newest->ms) : removed.first_ms;
-  follow_rules(series,
-               {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
+  apply_compaction_rules(
+      series, {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
   for (size_t i = 0; reopens && i < series.settings().rules.size(); ++i) {
-    const uint64_t since_ms = since_after_deletion(series, series.settings().rules[i], from_ms);
+    const uint64_t since_ms = rule_start_after_deletion(series, series.settings().rules[i], from_ms);
     if (since_ms != series.settings().rules[i].since_ms) series.change_settings().rules[i].since_ms = since_ms;
   }
   return removed.count;
@@ -234,7 +234,7 @@ std::optional<Sample> open_bucket_of(Series& destination) {
   return results.front().ms >= destination.visible_from_ms() ? std::optional(results.front()) : std::nullopt;
 }
 
-std::vector<Rule> living_rules(Series& source) {
+std::vector<Rule> rules_with_existing_destination(Series& source) {
   std::vector<Rule> rules;
   for (const Rule& rule : source.settings().rules) {
     if (Partner(source, rule.destination, Partner::Role::kDestination).get() != nullptr) rules.push_back(rule);
@@ -242,7 +242,7 @@ std::vector<Rule> living_rules(Series& source) {
   return rules;
 }
 
-std::optional<std::string> living_source(Series& destination) {
+std::optional<std::string> existing_source_key(Series& destination) {
   const std::optional<std::string>& name = destination.settings().source;
   return name && Partner(destination, *name, Partner::Role::kSource).get() != nullptr ? name : std::nullopt;
 }
@@ -255,8 +255,8 @@ bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view
 void copy_series(Series& from, Series& to, bool renames) {
   to.create_as_copy(from);
   Settings& settings = to.change_settings();
-  settings.source = renames ? living_source(from) : std::nullopt;
-  settings.rules = renames ? living_rules(from) : std::vector<Rule>();
+  settings.source = renames ? existing_source_key(from) : std::nullopt;
+  settings.rules = renames ? rules_with_existing_destination(from) : std::vector<Rule>();
   if (!from.call().ok()) return;
   if ((settings.source || !settings.rules.empty()) && !may_share_rule(from.call().ctx, from.key(), to.key()))
     return from.call().refuse(kRuleApart);

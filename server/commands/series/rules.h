@@ -16,9 +16,10 @@ void change_options(Series& series, const Options& options);
 // Returns the unfinished bucket of the compaction rule that writes to this series, which the option LATEST shows.
 std::optional<Sample> open_bucket_of(Series& destination);
 
-// living_rules() and living_source() leave out rules whose other series was deleted or replaced.
-std::vector<Rule> living_rules(Series& source);
-std::optional<std::string> living_source(Series& destination);
+// rules_with_existing_destination() and existing_source_key() leave out rules whose other series was deleted or
+// replaced.
+std::vector<Rule> rules_with_existing_destination(Series& source);
+std::optional<std::string> existing_source_key(Series& destination);
 
 // `to` is absent, and becomes what `from` is, but for the sealed blocks. It takes the place of `from` in rules if
 // `renames`, and has no rules otherwise. The caller saves it.

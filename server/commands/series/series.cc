@@ -82,7 +82,7 @@ void Series::create(const Options& options, Settings settings) {
   head_.options = options;
   settings_ = std::move(settings);
   exists_ = found_ = created_ = changed_ = settings_changed_ = true;
-  note_activity();
+  extend_idle_expiry();
 }
 
 void Series::create_as_copy(Series& original) {
@@ -99,7 +99,7 @@ void Series::set_options(const Options& options) {
   const uint64_t retained_before_ms = retained_from_ms();
   head_.options = options;
   changed_ = true;
-  forget_hidden(retained_before_ms);
+  erase_beyond_old_retention(retained_before_ms);
 }
 
 std::string Series::own_row(char name) const {
@@ -128,7 +128,7 @@ Settings& Series::change_settings() {
   return *settings_;
 }
 
-void Series::note_open_buckets() {
+void Series::update_next_bucket_close() {
   const std::vector<Rule>& rules = settings().rules;
   head_.has_rules = !rules.empty();
   head_.closes_ms = head_.newest ? UINT64_MAX : 0;
@@ -138,7 +138,7 @@ void Series::note_open_buckets() {
 }
 
 // The time is rounded up to a window, so that the key seldom moves in the order of expiry.
-void Series::note_activity() {
+void Series::extend_idle_expiry() {
   const RowView& rows = call_.ctx.rows;
   if (rows.retention_ms == 0) return;
   const uint64_t idle_ms = std::max(rows.now_ms(), head_.newest ? head_.newest->ms : 0) + rows.retention_ms;
@@ -267,7 +267,7 @@ std::string_view Series::put(Sample sample, Policy policy) {
   }
   if (!error.empty()) return error;
   changed_ = true;
-  note_activity();
+  extend_idle_expiry();
   return {};
 }
 
@@ -338,13 +338,13 @@ void Series::end_edit() {
 Series::Removed Series::remove(uint64_t from_ms, uint64_t to_ms) {
   const uint64_t retained_before_ms = retained_from_ms();
   const Removed removed = erase(std::max(from_ms, visible_from_ms()), to_ms);
-  forget_hidden(retained_before_ms);
+  erase_beyond_old_retention(retained_before_ms);
   return removed;
 }
 
 // When the bound of RETENTION has fallen, hidden samples are deleted so that they do not show again. Those that a rule
 // still sees stay, or its bucket would be cut. They go too if no visible sample is left.
-void Series::forget_hidden(uint64_t retained_before_ms) {
+void Series::erase_beyond_old_retention(uint64_t retained_before_ms) {
   if (retained_from_ms() >= retained_before_ms) return;
   uint64_t complete_ms = retained_before_ms;
   if (head_.has_rules && head_.newest && head_.newest->ms >= retained_before_ms) {
@@ -435,7 +435,7 @@ void Series::save_open() {
 void Series::save() {
   if (!changed_) return;
   end_edit();
-  if (settings_changed_) note_open_buckets();
+  if (settings_changed_) update_next_bucket_close();
   trim();
   save_open();
   if (!call_.ok()) return;

@@ -45,7 +45,7 @@ class Series {
   void set_options(const Options& options);
   const Settings& settings();
   Settings& change_settings();
-  void note_open_buckets();  // Call it after a sample has closed a bucket, or the newest sample has gone.
+  void update_next_bucket_close();  // Call it after a sample has closed a bucket, or the newest sample has gone.
 
   uint64_t retained_from_ms() const;  // The series' RETENTION hides the samples before this time.
   uint64_t visible_from_ms() const;   // As retained_from_ms(), but it also follows the keyspace's retention.
@@ -82,8 +82,8 @@ class Series {
   Removed erase(uint64_t from_ms, uint64_t to_ms);
   void erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed);
   Samples reopen_last_block();
-  void forget_hidden(uint64_t retained_before_ms);
-  void note_activity();
+  void erase_beyond_old_retention(uint64_t retained_before_ms);
+  void extend_idle_expiry();
   void trim();
   void save_open();
 

@@ -89,8 +89,8 @@ class InfoReply {
 
   void write(ReadFlags flags) {
     const bool debug = flags.debug;
-    const std::optional<std::string> source = living_source(series_);
-    const std::vector<Rule> rules = living_rules(series_);
+    const std::optional<std::string> source = existing_source_key(series_);
+    const std::vector<Rule> rules = rules_with_existing_destination(series_);
     const std::vector<Chunk> chunks = chunks_of(series_);
     if (!call_.ok() || !call_.spend(debug ? WorkBudget::kRow * chunks.size() : 0)) return;
     const Options& options = series_.head().options;

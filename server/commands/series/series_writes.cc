@@ -107,7 +107,8 @@ class OptionWords {
     Labels& labels = labels_.emplace();
     for (size_t bytes = 0; !labels_end();) {
       if (words_.rest().size() == 1)
-        return call_.ctx.rows.keep("ERR TSDB: unknown option, or a label without a value: " + cited(words_.rest()[0]));
+        return call_.ctx.rows.keep("ERR TSDB: unknown option, or a label without a value: " +
+                                   quote_for_error(words_.rest()[0]));
       const std::string_view name = words_.take(1)[0], value = words_.take(1)[0];
       bytes += name.size() + value.size();
       if (labels.size() == kLabelsMax || bytes > kLabelsBytesMax)
@@ -297,11 +298,11 @@ void run_createrule(Call& call) {
   if (const std::string error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
   Series source(call, call.argv[1]), destination(call, call.argv[2]);
   if (!source.usable() || !destination.usable()) return;
-  if (living_source(source)) return call.reply.error("ERR TSDB: the source key already has a source rule");
-  if (!living_rules(destination).empty())
+  if (existing_source_key(source)) return call.reply.error("ERR TSDB: the source key already has a source rule");
+  if (!rules_with_existing_destination(destination).empty())
     return call.reply.error("ERR TSDB: the destination key already has a dst rule");
-  if (living_source(destination)) return call.reply.error(kHasSourceRule);
-  std::vector<Rule> rules = living_rules(source);
+  if (existing_source_key(destination)) return call.reply.error(kHasSourceRule);
+  std::vector<Rule> rules = rules_with_existing_destination(source);
   if (rules.size() == kRulesMax) return call.reply.error("ERR TSDB: a series has at most 64 rules");
   const std::optional<Sample>& newest = source.head().newest;
   const uint64_t next_ms = newest ? newest->ms + 1 : 0;

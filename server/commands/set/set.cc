@@ -134,11 +134,11 @@ void run_srandmember(Call& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.negatable(2, count)) return;
+  if (counted && !call.parse_negatable_integer(2, count)) return;
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   if (!counted && !set.exists()) return call.reply.null();
-  const std::vector<uint64_t> places = random_places(set, count);
+  const std::vector<uint64_t> places = random_member_indexes(set, count);
   if (counted) call.reply.array(places.size());
   for (const uint64_t place : places) call.item(member_at(set, place));
 }

@@ -73,7 +73,7 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
   });
   if (unseen > 0) call.refuse(kCorruptRow);
   if (!call.ok()) return;
-  set.start_over();
+  set.clear_rows_for_rewrite();
   fill_set(set, staying);
 }
 }  // namespace

@@ -141,14 +141,14 @@ void run_zrem(Call& call) {
 void run_zrandmember(Call& call) {
   const bool counted = call.argv.size() > 2, scored = call.argv.size() > 3;
   int64_t count = 1;
-  if (counted && !call.negatable(2, count)) return;
+  if (counted && !call.parse_negatable_integer(2, count)) return;
   if (call.argv.size() > 4 || (scored && !call.is(3, "WITHSCORES"))) return call.reply.error(kSyntaxError);
   if (scored && std::abs(count) > kIntegerMax / 2) return call.reply.error("ERR value is out of range");
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   if (!counted && set.size() == 0) return call.reply.null();
   const Scores scores = with_scores(call, scored);
-  const std::vector<uint64_t> ranks = random_places(set.rows, count);
+  const std::vector<uint64_t> ranks = random_member_indexes(set.rows, count);
   if (counted) call.reply.array(scored_items(ranks.size(), scores));
   if (ranks.size() * WorkBudget::kSeek < set.size()) {
     for (const uint64_t rank : ranks) write_scored(call, set.key_at(rank), scores);

@@ -51,7 +51,7 @@ bool precedes(std::string_view member, std::string_view bound, End end) {
 }
 
 // The same as member_bound(), for scores that rise with the names. A search by rank finds the place.
-std::string searched_bound(SortedSet& set, std::string_view text, End end) {
+std::string binary_search_lex_bound(SortedSet& set, std::string_view text, End end) {
   if (text[0] == '-' || text[0] == '+') return member_bound(text, end, 0);
   std::string bound(CountedTree::kAboveAll);
   for (uint64_t low = 0, high = set.size(); low < high && set.rows.call().ok();) {
@@ -117,7 +117,7 @@ Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kScore) return query.keys;
   if (query.by == By::kRank || set.size() == 0) return {"", std::string(CountedTree::kAboveAll)};
   if (!has_one_score(set))
-    return {searched_bound(set, query.min, End::kLow), searched_bound(set, query.max, End::kHigh)};
+    return {binary_search_lex_bound(set, query.min, End::kLow), binary_search_lex_bound(set, query.max, End::kHigh)};
   const double score = score_of(set.key_at(0));
   return {member_bound(query.min, End::kLow, score), member_bound(query.max, End::kHigh, score)};
 }
@@ -131,7 +131,7 @@ Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
 }
 
 // With unequal scores, members outside a lexicographic range can lie between its ends. This detects them.
-bool is_stray(std::string_view key, const RangeQuery& query) {
+bool is_outside_lex_range(std::string_view key, const RangeQuery& query) {
   return query.by == By::kMember &&
          (precedes(member_of(key), query.min, End::kLow) || !precedes(member_of(key), query.max, End::kHigh));
 }
@@ -144,7 +144,7 @@ void visit_range(SortedSet& set, const RangeQuery& query, const auto& visit) {
   const Interval keys = keys_of_query(set, query);
   if (!set.rows.call().ok()) return;
   set.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
-           [&](std::string_view key) { return is_stray(key, query) || (visit(key) && --slice.count > 0); });
+           [&](std::string_view key) { return is_outside_lex_range(key, query) || (visit(key) && --slice.count > 0); });
 }
 
 std::vector<std::string> collect_range(SortedSet& set, const RangeQuery& query) {

@@ -188,7 +188,7 @@ void SortedSet::erase_ranks(Slice ranks) {
   collect({0, ranks.first}, keys);
   collect({behind, size() - behind}, keys);
   if (!call.ok()) return;
-  rows.start_over();
+  rows.clear_rows_for_rewrite();
   order_.clear();
   rows.reserve(staying);
   for (const std::string& key : keys) set(member_of(key), std::nullopt, score_of(key));

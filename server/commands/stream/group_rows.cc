@@ -96,7 +96,7 @@ void Group::save() {
   // A leader that does not know the new cluster level yet still maintains indexes that an earlier leader has begun.
   if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kPendingIndexesLevel) indexed_ = Indexed::kPartly;
   if (indexed_ == Indexed::kPartly) extend_indexes();
-  if (lowest_gone_ && !is_complete(std::nullopt)) {
+  if (lowest_gone_ && !is_index_complete(std::nullopt)) {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
   }
   write_index(std::nullopt, pending_);
@@ -139,14 +139,15 @@ IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pe
   return changed_indexes_.try_emplace(name, rows_, name, shape).first->second;
 }
 
-bool Group::is_complete(std::optional<std::string_view> consumer) const {
+bool Group::is_index_complete(std::optional<std::string_view> consumer) const {
   return indexed_ == Indexed::kAll || (indexed_ == Indexed::kButFirst && consumer != first_consumer_);
 }
 
 void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {
   const bool reached = delivery.id < unindexed_;
-  if (of_group && (reached || is_complete(std::nullopt))) changed_index(std::nullopt, pending_).toggle(delivery.id);
-  if (!reached && !is_complete(delivery.consumer)) return;
+  if (of_group && (reached || is_index_complete(std::nullopt)))
+    changed_index(std::nullopt, pending_).toggle(delivery.id);
+  if (!reached && !is_index_complete(delivery.consumer)) return;
   const Consumer* holder = find(delivery.consumer);
   if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
   changed_index(delivery.consumer, holder->pending).toggle(delivery.id);
@@ -162,15 +163,15 @@ void Group::extend_indexes() {
     unindexed_ = next.back().id;
     next.pop_back();
   }
-  const bool of_group = !is_complete(std::nullopt);
-  std::erase_if(next, [this](const Delivery& delivery) { return is_complete(delivery.consumer); });
+  const bool of_group = !is_index_complete(std::nullopt);
+  std::erase_if(next, [this](const Delivery& delivery) { return is_index_complete(delivery.consumer); });
   if (is_last) indexed_ = Indexed::kAll;
   for (const Delivery& delivery : next) toggle_in_indexes(delivery, of_group);
 }
 
 void Group::write_index(std::optional<std::string_view> consumer, Pending& pending) {
   if (auto changed = changed_indexes_.extract(index_prefix(consumer))) pending.index = changed.mapped().write();
-  if (is_complete(consumer) && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
+  if (is_index_complete(consumer) && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
 }
 
 std::string Group::prefix(char part) const {
@@ -241,7 +242,7 @@ void Group::count_new_consumer(std::string_view name) {
   }
 }
 
-void Group::see_consumer(std::string_view name) {
+void Group::touch_or_create_consumer(std::string_view name) {
   if (find(name) == nullptr) {
     count_new_consumer(name);
     rows_.announce("xgroup-createconsumer");
@@ -289,7 +290,7 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
     if (held && is_idle) found.push_back(std::move(delivery));
     return found.size() < bounded.limit;
   };
-  is_complete(std::nullopt) ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
+  is_index_complete(std::nullopt) ? walk_deliveries(bounded, among, see) : scan_deliveries(bounded, among, see);
   return found;
 }
 
@@ -320,7 +321,7 @@ void Group::scan_deliveries(const Filter& filter, const Pending& among, const Se
 
 // For the ids that the first consumer's index still lacks, the group's index serves.
 void Group::walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
-  if (is_complete(filter.consumer)) {
+  if (is_index_complete(filter.consumer)) {
     walk_index(filter.consumer, among.index, filter, see);
     return;
   }
@@ -363,7 +364,7 @@ void Group::release(const Delivery& delivery) {
 }
 
 void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) {
-  see_consumer(now.consumer);
+  touch_or_create_consumer(now.consumer);
   has_backdated_ = has_backdated_ || age_ms(now.time_ms) != 0;
   if (!before) return add_delivery(now);
   release(*before);

@@ -77,7 +77,7 @@ class Group {
   void create();
   void destroy();  // Deletes the group. No save() is needed.
   // Notes that the consumer was seen, and creates it, with the event, if it is new.
-  void see_consumer(std::string_view name);
+  void touch_or_create_consumer(std::string_view name);
   uint64_t remove_consumer(std::string_view name);  // Returns how many deliveries the consumer had.
   void advance(StreamId id);                        // Notes that the group has read this entry.
   void deliver(const std::optional<Delivery>& before, const Delivery& now);
@@ -106,7 +106,7 @@ class Group {
   bool walk_index(std::optional<std::string_view> owner, CountedTree::Shape shape, const Filter& filter,
                   const SeeDelivery& see);
   std::string index_prefix(std::optional<std::string_view> consumer) const;
-  bool is_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
+  bool is_index_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
   IdIndex& changed_index(std::optional<std::string_view> consumer, const Pending& pending);
   void toggle_in_indexes(const Delivery& delivery, bool of_group);
   void extend_indexes();

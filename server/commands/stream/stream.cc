@@ -61,7 +61,7 @@ bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
 }
 
 // Deletes the oldest entries that `rule` allows to be deleted: at most `count`, and none above `highest`.
-uint64_t trim_released(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
+uint64_t trim_by_reference_policy(Stream& stream, OnReference rule, StreamId highest, uint64_t count) {
   StreamEntryReferences references(stream, rule);
   Call& call = stream.rows.call();
   std::vector<StreamId> going;
@@ -88,7 +88,7 @@ uint64_t trim_stream(Stream& stream, const TrimOptions& options) {
   if (count == 0 || (!options.length && options.lowest.value_or(kLowestId) <= stream.first_id())) return 0;
   const OnReference rule = options.on_reference.value_or(OnReference::kKeep);
   if (rule != OnReference::kKeep && stream.groups > 0)
-    return trim_released(stream, rule, options.lowest ? options.lowest->previous() : kHighestId, count);
+    return trim_by_reference_policy(stream, rule, options.lowest ? options.lowest->previous() : kHighestId, count);
   if (options.lowest) count = stream.count_below(*options.lowest, count);
   stream.trim(count);
   return count;

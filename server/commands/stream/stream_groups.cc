@@ -47,7 +47,7 @@ bool change_consumer(Call& call, Group& group) {
   const bool create = call.is(1, "CREATECONSUMER");
   const std::string_view name = call.argv[4];
   const bool changes = create == (group.consumer(name) == nullptr);
-  if (changes && create) group.see_consumer(name);
+  if (changes && create) group.touch_or_create_consumer(name);
   call.count(changes && !create ? group.remove_consumer(name) : changes);
   return changes;
 }

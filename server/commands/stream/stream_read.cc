@@ -145,7 +145,7 @@ class StreamRead {
   void note_empty_poll(Stream& stream, Group& group, bool must_save) {
     const Consumer* known = group.consumer(consumer_);
     if (!must_save && known != nullptr && group.age_ms(known->seen_ms) < kSeenTimeResolutionMs) return;
-    group.see_consumer(consumer_);
+    group.touch_or_create_consumer(consumer_);
     stream.rows.may_keep_meta_row = true;
     save(stream, group);
   }
@@ -166,7 +166,7 @@ class StreamRead {
       group.advance(id);
       if (!acknowledged_) group.deliver(group.delivery(id), {id, consumer_, call_.ctx.rows.now_ms()});
     }
-    group.see_consumer(consumer_);
+    group.touch_or_create_consumer(consumer_);
     if (!acknowledged_ || claimed > 0) group.note_activity(consumer_);
     save(stream, group);
     return claimed + ids.size();
@@ -180,7 +180,7 @@ class StreamRead {
       stream.write_entry(before.id, fields);
       if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
     }
-    group.see_consumer(consumer_);
+    group.touch_or_create_consumer(consumer_);
     save(stream, group);
     return held.size();
   }

@@ -195,7 +195,7 @@ void Stream::trim(uint64_t count) {
     rows.discard(entry_prefix());
   } else {
     survivor = count < size() ? rows.name_at(all, End::kLow, count) : rows.name_at(all, End::kHigh, size() - 1);
-    if (survivor) rows.discard_passed(all.from, *survivor);
+    if (survivor) rows.discard_rows_between(all.from, *survivor);
   }
   set_first(survivor);
 }

@@ -56,7 +56,7 @@ void BlockedAcross::await_key_changes(TransactionReadCache& rows) {
   // For each range: one of its keys, for routing, and the watch marks of all its keys.
   std::map<size_t, std::pair<std::string, std::string>> marks;
   for (const std::string& name : keys_) {
-    const TransactionReadCache::Key& key = rows.want(name);
+    const TransactionReadCache::Key& key = rows.find_or_add_key(name);
     const std::string mark = WatchMark{key.moment}.encode();
     append_words(marks.try_emplace(key.share, name, "").first->second.second,
                  std::array<std::string_view, 2>{name, mark});

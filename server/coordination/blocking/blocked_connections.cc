@@ -19,14 +19,14 @@ void BlockedCommand::schedule(Instant due) {
 }
 
 // Removes the command from the table. The caller holds a reference, so it is not destroyed here.
-void BlockedCommand::leave() {
+void BlockedCommand::remove_from_table() {
   schedule(kNever);
   left_ = true;
   table_.by_session_.erase(call_.target.id);
 }
 
 void BlockedCommand::finish(std::string_view reply) {
-  leave();
+  remove_from_table();
   range_router_.deliver(call_.target, reply);
 }
 

@@ -41,7 +41,7 @@ class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_t
       if (command && !command->has_left()) callback(arguments...);
     };
   }
-  void leave();  // The command ends without a reply, because another one takes its place.
+  void remove_from_table();  // The command ends without a reply, because another one takes its place.
   bool has_left() const { return left_; }
 
   BlockedConnections& table_;

@@ -36,7 +36,7 @@ BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const 
   ticket_ = {.client = {node_.identity.node, node_.identity.incarnation.value, call.target.id},
              .command = shared.last_attempt + 1,
              .arrival_us = shared.last_arrival_us,
-             .unserved_to = committed().value};
+             .unserved_to = known_commit_index().value};
 }
 
 storage::AppliedPosition BlockedInRange::last_applied() const {
@@ -45,7 +45,7 @@ storage::AppliedPosition BlockedInRange::last_applied() const {
   return {replica->applied(), replica->tablet().applied().term};
 }
 
-LogIndex BlockedInRange::committed() const {
+LogIndex BlockedInRange::known_commit_index() const {
   return std::max(last_applied().index, range_router_.known_log(range_).value_or(KnownLog{}).commit);
 }
 
@@ -61,9 +61,9 @@ void BlockedInRange::send() {
   if (const RangeId now = range_router_.range_at(call_.place, key_).value_or(range_);
       now != range_ && under_way_ == 0) {
     range_ = now;  // The new range has no receipts of the old one.
-    ticket_.unserved_to = unsure_ ? 0 : committed().value;
+    ticket_.unserved_to = unsure_ ? 0 : known_commit_index().value;
   }
-  if (!unsure_ && under_way_ == 0) ticket_.unserved_to = std::max(ticket_.unserved_to, committed().value);
+  if (!unsure_ && under_way_ == 0) ticket_.unserved_to = std::max(ticket_.unserved_to, known_commit_index().value);
   BlockingTicket ticket = ticket_;
   ticket.attempt = ++shared_.last_attempt;
   uint64_t& known_term = shared_.terms[range_];
@@ -104,7 +104,7 @@ void BlockedInRange::send() {
 void BlockedInRange::reroute() {
   if (unsure_) return finish_with_verdict();
   if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_without_element();
-  leave();
+  remove_from_table();
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
   const CommandCall call{call_.spec, argv, {call_.place.keyspace, kAcrossRanges}, call_.proto, call_.target};
   table_.add(std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_, ticket_.waited));

@@ -35,7 +35,7 @@ class BlockedInRange final : public BlockedCommand {
   void connection_closed() override;
   // How far the local replica has applied the range's log. 0 if there is no local replica.
   storage::AppliedPosition last_applied() const;
-  LogIndex committed() const;  // A lower bound of the commit index of the range's log.
+  LogIndex known_commit_index() const;  // A lower bound of the commit index of the range's log.
   void send();
   void reroute();
   void on_attempt_reply(uint64_t attempt, std::string_view reply);

@@ -31,7 +31,7 @@ constexpr uint64_t kLargeKeyBytesMin = 4096, kOvershootShare = 128;
 // One command evicts at most this many keys, which takes about two milliseconds.
 constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
 
-uint64_t less_or_zero(uint64_t number, uint64_t less) { return number - std::min(number, less); }
+uint64_t subtract_or_zero(uint64_t number, uint64_t less) { return number - std::min(number, less); }
 
 uint64_t bytes_in(const RangeSizesFrame& frame) {
   uint64_t bytes = 0;
@@ -40,7 +40,7 @@ uint64_t bytes_in(const RangeSizesFrame& frame) {
 }
 
 RangeSize without_freed(RangeSize size, uint64_t freed) {
-  size.bytes = less_or_zero(size.bytes, freed);
+  size.bytes = subtract_or_zero(size.bytes, freed);
   return size;
 }
 }  // namespace
@@ -63,7 +63,7 @@ void KeyspaceEvictor::tick() {
   wake();
 }
 
-void KeyspaceEvictor::take(const RangeSizesFrame& frame) {
+void KeyspaceEvictor::on_peer_report(const RangeSizesFrame& frame) {
   for (const auto& [range, size] : frame.ranges) {
     if (const auto known = heard_.find(range);
         known == heard_.end() || known->second.size.generation <= size.generation)
@@ -73,8 +73,8 @@ void KeyspaceEvictor::take(const RangeSizesFrame& frame) {
   wake();
 }
 
-void KeyspaceEvictor::take(NodeId from, const EvictionRanksFrame& frame) {
-  search_.take_peer_ranks(from, frame);
+void KeyspaceEvictor::on_peer_report(NodeId from, const EvictionRanksFrame& frame) {
+  search_.record_peer_ranks(from, frame);
   wake();
 }
 
@@ -88,7 +88,7 @@ void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
   if (own == led_.end() || written_ >= balance_.bytes_between_measurements()) wake();
 }
 
-bool KeyspaceEvictor::admits(RangeId range) {
+bool KeyspaceEvictor::admits_writes(RangeId range) {
   if (passing_ || balance_.admits()) return true;
   // An eviction may be queued behind a long command that holds one of its keys. That command has to write in order to
   // finish, so holding back writes any longer would deadlock.
@@ -103,7 +103,7 @@ bool KeyspaceEvictor::admits(RangeId range) {
 }
 
 void KeyspaceEvictor::wake() {
-  if (!std::exchange(woken_, true)) loop_.run_later(life_.guard([this] { step(); }));
+  if (!std::exchange(woken_, true)) loop_.run_later(life_.guard([this] { measure_and_evict(); }));
 }
 
 void KeyspaceEvictor::wake_after(Duration pause) {
@@ -114,7 +114,7 @@ void KeyspaceEvictor::wake_after(Duration pause) {
   }));
 }
 
-void KeyspaceEvictor::step() {
+void KeyspaceEvictor::measure_and_evict() {
   woken_ = false;
   uses_.set_time(loop_.now());
   refresh_led_ranges();
@@ -124,7 +124,7 @@ void KeyspaceEvictor::step() {
     own.needs_measuring = own.needs_measuring || all_due;
     measure_size(range, own);
   }
-  search_.share_by_ranks(ticked_);
+  search_.divide_excess_among_nodes(ticked_);
   update_balance();
   report_to_peers();
   search_.plan_survey(ticked_);
@@ -241,7 +241,7 @@ void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
   own.measured_at = applied;
   const uint64_t unapplied = at_rest ? 0 : std::max<uint64_t>(replica.backlog().pending_bytes, 1);
   replica.tablet().count(loop_.unless_stopped(
-      life_.guard([this, range, serial = own.serial, written = less_or_zero(own.written, unapplied),
+      life_.guard([this, range, serial = own.serial, written = subtract_or_zero(own.written, unapplied),
                    freed = own.freed](const Result<storage::RowSum>& sum) {
         LedRange* const counted = find_led_range(led_, range, serial);
         if (counted == nullptr) return;
@@ -263,8 +263,8 @@ void KeyspaceEvictor::record_size(LedRange& own, const storage::RowSum& sum, uin
   size.exhausted = size.exhausted && size == own.size && loop_.now() < own.exhausted_at + kExhaustedTrusted;
   own.size = size;
   own.measured = just_measured_ = true;
-  own.written = less_or_zero(own.written, written);
-  own.freed = less_or_zero(own.freed, freed);
+  own.written = subtract_or_zero(own.written, written);
+  own.freed = subtract_or_zero(own.freed, freed);
   wake();
 }
 
@@ -288,7 +288,7 @@ size_t KeyspaceEvictor::ranges_that_may_evict(uint64_t excess) const {
     return entry.second.evicting && now < entry.second.evicting_since + kHeldForSizeMax;
   };
   const uint64_t at_once = std::max<uint64_t>((excess + limit_.max_bytes / kOvershootShare) / large_key_bytes_, 1);
-  return less_or_zero(at_once, static_cast<uint64_t>(std::ranges::count_if(led_, is_evicting)));
+  return subtract_or_zero(at_once, static_cast<uint64_t>(std::ranges::count_if(led_, is_evicting)));
 }
 
 void KeyspaceEvictor::evict() {
@@ -333,7 +333,7 @@ void KeyspaceEvictor::evict() {
     const ReplicaCache cache = replica->cache();
     if (tracks_uses(limit_.policy) && uses_.now_ms() - cache.use_of(victim.use_hash).idle_ms != victim.used_ms)
       continue;
-    if (!cache.is_free(key)) {
+    if (!cache.is_evictable_now(key)) {
       in_use.push_back(std::move(victim));
       continue;
     }
@@ -361,7 +361,7 @@ void KeyspaceEvictor::unblock_busy_victims(const std::vector<Victim>& in_use) {
   for (const Victim& victim : in_use) {
     (void)sharding::user_key_of_meta_row(victim.meta_key, key);
     Replica* replica = ranges_.find(victim.range);
-    if (replica != nullptr && replica->cache().is_free(key))
+    if (replica != nullptr && replica->cache().is_evictable_now(key))
       return evict_from(victim.range, {get_big_u32(victim.meta_key.data())}, {key}, balance_.own_excess());
   }
 }
@@ -384,13 +384,13 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
     const double replaced =
         std::min(static_cast<double>(evicted.bytes) / static_cast<double>(limit_.max_bytes + 1), 1.0);
     large_key_bytes_ -= static_cast<uint64_t>(static_cast<double>(large_key_bytes_) * replaced / 2);
-    large_key_bytes_ = std::max(large_key_bytes_, less_or_zero(evicted.bytes, bytes));
+    large_key_bytes_ = std::max(large_key_bytes_, subtract_or_zero(evicted.bytes, bytes));
     wake();
     LedRange* const done = find_led_range(led_, range, serial);
     Replica* leader = ranges_.find(range);
     if (done == nullptr || leader == nullptr) return;
     done->evicting = false;
-    done->freed = less_or_zero(done->freed + evicted.bytes, bytes);
+    done->freed = subtract_or_zero(done->freed + evicted.bytes, bytes);
     // An eviction that has returned an error may still commit, so wait for the whole log in that case.
     done->evicted_at = reply.starts_with('-') ? leader->core().last_index() : leader->cache().answered_index();
     done->needs_measuring = true;
@@ -398,7 +398,7 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
   const std::string request = EvictionRequest{bytes, is_volatile(limit_.policy)}.encode();
   std::vector<std::string_view> argv{kEvictCommand.name, request};
   argv.insert(argv.end(), keys.begin(), keys.end());
-  const CommandCall call{&kEvictCommand, argv, {rows, 0}, 2, {router_.callback(life_.guard(answered))}};
+  const CommandCall call{&kEvictCommand, argv, {rows, 0}, 2, {router_.register_reply_callback(life_.guard(answered))}};
   std::string reply;
   RespWriter writer(reply, 2);
   evaluating_own_ = true;

@@ -19,10 +19,9 @@ class RangeRouter;
 class Ranges;
 class Replica;
 
-// All work happens in step(), which runs as a task of its own. So it never calls a replica that is on the stack.
-// Invariant: a range is not measured while an eviction of its keys is unanswered or unapplied. So the freed bytes are
-// either in the size or in `freed`, and never in both or neither.
-// Thread safety: on the range loop.
+// All work happens in measure_and_evict(), which runs as a task of its own. So it never calls a replica that is on the
+// stack. Invariant: a range is not measured while an eviction of its keys is unanswered or unapplied. So the freed
+// bytes are either in the size or in `freed`, and never in both or neither. Thread safety: on the range loop.
 class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
  public:
   KeyspaceEvictor(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, KeyUseTable& uses,
@@ -32,10 +31,10 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
   void set_limit(const SizeLimit& limit);
   void stop() { life_.end(); }  // Cancels all pending tasks and callbacks.
   void tick();
-  void take(const RangeSizesFrame& frame);
-  void take(NodeId from, const EvictionRanksFrame& frame);
+  void on_peer_report(const RangeSizesFrame& frame);
+  void on_peer_report(NodeId from, const EvictionRanksFrame& frame);
   void wrote(const Replica& replica, size_t bytes);
-  bool admits(RangeId range);
+  bool admits_writes(RangeId range);
 
   uint64_t size() const { return balance_.size(); }
   bool full() const { return balance_.full(); }
@@ -52,7 +51,7 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
   void refresh_led_ranges() override;
   void report_soon() override { told_at_ = 0; }
 
-  void step();
+  void measure_and_evict();
   void update_balance();
   void report_to_peers();
   void resume_writes(bool all);

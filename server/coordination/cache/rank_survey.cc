@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 namespace {
-double fraction_from(const NodeRanks& node, uint64_t cutoff) {
+double fraction_ranked_at_least(const NodeRanks& node, uint64_t cutoff) {
   const auto worse = std::ranges::count_if(node.ranks, [cutoff](uint64_t rank) { return rank >= cutoff; });
   return static_cast<double>(worse) / static_cast<double>(node.ranks.size());
 }
@@ -81,9 +81,9 @@ SizeBalance::ColdFractions compare_ranks(const NodeRanks& own, std::span<const N
     cutoff = part->first;
     left -= part->second;
   }
-  SizeBalance::ColdFractions fractions{fraction_from(own, cutoff), 0};
+  SizeBalance::ColdFractions fractions{fraction_ranked_at_least(own, cutoff), 0};
   for (const NodeRanks& peer : peers)
-    fractions.of_peers += fraction_from(peer, cutoff) * static_cast<double>(peer.bytes) / peer_bytes;
+    fractions.of_peers += fraction_ranked_at_least(peer, cutoff) * static_cast<double>(peer.bytes) / peer_bytes;
   return fractions;
 }
 

@@ -51,10 +51,10 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
     own_excess_ = share > evicted ? std::min(excess, static_cast<uint64_t>(share - evicted) + 1) : 0;
   }
   const auto fallen = static_cast<int64_t>(before - std::min(before, size_));
-  credit_ = size_ > ceiling() ? std::min(credit_ + fallen / 2, kCreditMax) : 0;
+  credit_ = size_ > limit_with_slack() ? std::min(credit_ + fallen / 2, kCreditMax) : 0;
 }
 
-uint64_t SizeBalance::ceiling() const { return limit_ + limit_ / kSlackShare; }
+uint64_t SizeBalance::limit_with_slack() const { return limit_ + limit_ / kSlackShare; }
 
 void SizeBalance::wrote(uint64_t bytes) {
   unmeasured_ += bytes;
@@ -65,7 +65,7 @@ void SizeBalance::let_one_write_pass() { credit_ = std::max<int64_t>(credit_, 1)
 
 bool SizeBalance::admits() const {
   if (lacks_victims_) return unmeasured_ == 0;
-  return size_ > ceiling() ? credit_ > 0 : size_ + unmeasured_ <= ceiling();
+  return size_ > limit_with_slack() ? credit_ > 0 : size_ + unmeasured_ <= limit_with_slack();
 }
 
 uint64_t SizeBalance::bytes_between_measurements() const {

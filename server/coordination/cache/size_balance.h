@@ -54,7 +54,7 @@ class SizeBalance {
   uint64_t bytes_between_measurements() const;
 
  private:
-  uint64_t ceiling() const;
+  uint64_t limit_with_slack() const;
 
   uint64_t limit_ = 0, size_ = 0, own_excess_ = 0;
   uint64_t unmeasured_ = 0, keys_ = 0, own_bytes_ = 0;

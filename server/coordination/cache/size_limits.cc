@@ -50,7 +50,7 @@ void SizeLimits::follow_directory() {
     uses_.set_time(loop_.now());
     const bool tracked = std::ranges::any_of(limits_, [](const auto& one) { return tracks_uses(one.second.policy); });
     tracked ? uses_.reserve(0) : uses_.release();
-    for (const auto& [range, replica] : ranges_.all()) follow(*replica);
+    for (const auto& [range, replica] : ranges_.all()) apply_limit_to(*replica);
   }
   for (const auto& [id, limit] : limits_) {
     if (limit.max_bytes == 0) continue;
@@ -62,10 +62,10 @@ void SizeLimits::follow_directory() {
   }
 }
 
-void SizeLimits::follow(Replica& replica) {
+void SizeLimits::apply_limit_to(Replica& replica) {
   if (!follows_ || replica.range() == kSystemRange) return;
   const CacheState state = state_of(replica.keyspace());
-  replica.cache().follow(state, uses_);
+  replica.cache().apply_eviction_policy(state, uses_);
   storage::Tablet& tablet = replica.tablet();
   const bool begins = state.limited && !tablet.weighs().value_or(false);
   tablet.weigh(state.limited);
@@ -87,14 +87,14 @@ void SizeLimits::tick() {
 
 void SizeLimits::on_frame(NodeId from, std::string_view frame) {
   if (const auto sizes = RangeSizesFrame::decode(frame); sizes && evictors_.contains(sizes->keyspace))
-    evictors_.at(sizes->keyspace)->take(*sizes);
+    evictors_.at(sizes->keyspace)->on_peer_report(*sizes);
   if (const auto ranks = EvictionRanksFrame::decode(frame); ranks && evictors_.contains(ranks->keyspace))
-    evictors_.at(ranks->keyspace)->take(from, *ranks);
+    evictors_.at(ranks->keyspace)->on_peer_report(from, *ranks);
 }
 
 bool SizeLimits::admits(const Replica& replica) {
   const auto evictor = evictors_.find(replica.keyspace());
-  return evictor == evictors_.end() || evictor->second->admits(replica.range());
+  return evictor == evictors_.end() || evictor->second->admits_writes(replica.range());
 }
 
 void SizeLimits::wrote(const Replica& replica, size_t bytes) {

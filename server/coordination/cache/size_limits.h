@@ -24,7 +24,7 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   ~SizeLimits() override;
 
   void follow_directory();
-  void follow(Replica& replica);  // Passes the limit to a replica that is new or has installed a snapshot.
+  void apply_limit_to(Replica& replica);  // Passes the limit to a replica that is new or has installed a snapshot.
   void tick();
   void on_frame(NodeId from, std::string_view frame);
 

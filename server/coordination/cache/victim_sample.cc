@@ -12,14 +12,14 @@ uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, ui
   return policy == EvictionPolicy::kVolatileTtl ? ~expire_ms : random;
 }
 
-void keep_worst(std::vector<Victim>& sample) {
+void keep_best_victims(std::vector<Victim>& sample) {
   const auto end = sample.begin() + static_cast<ptrdiff_t>((sample.size() + kSampledPerVictim - 1) / kSampledPerVictim);
   std::ranges::nth_element(sample, end, std::greater<>(), &Victim::rank);
   sample.erase(end, sample.end());
   std::ranges::sort(sample, {}, &Victim::rank);
 }
 
-void keep_from_rank(std::vector<Victim>& sample, uint64_t cutoff) {
+void drop_below_rank(std::vector<Victim>& sample, uint64_t cutoff) {
   std::erase_if(sample, [cutoff](const Victim& victim) { return victim.rank < cutoff; });
   std::ranges::sort(sample, {}, &Victim::rank);
 }

@@ -25,8 +25,8 @@ struct Victim {
 // Returns a higher rank for a better victim. Only LRU and LFU read `use`, and only the random policies `random`.
 uint64_t eviction_rank(EvictionPolicy policy, KeyUse use, uint64_t expire_ms, uint64_t random);
 // Keeps one in kSampledPerVictim of the sample, and at least one. The highest rank comes last.
-void keep_worst(std::vector<Victim>& sample);
+void keep_best_victims(std::vector<Victim>& sample);
 // Keeps the keys from this rank on, which may be none. The highest rank comes last.
-void keep_from_rank(std::vector<Victim>& sample, uint64_t cutoff);
+void drop_below_rank(std::vector<Victim>& sample, uint64_t cutoff);
 
 }  // namespace cairn::server

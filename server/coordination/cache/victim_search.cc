@@ -49,7 +49,7 @@ void VictimSearch::restart() {
 
 // ---- ranks ----
 
-void VictimSearch::take_peer_ranks(NodeId from, const EvictionRanksFrame& frame) {
+void VictimSearch::record_peer_ranks(NodeId from, const EvictionRanksFrame& frame) {
   ranking_.heard.erase(from);
   if (frame.policy == static_cast<uint8_t>(limit_.policy) && frame.node.bytes > 0 && !frame.node.ranks.empty())
     ranking_.heard[from] = {frame.node, loop_.now()};
@@ -58,12 +58,12 @@ void VictimSearch::take_peer_ranks(NodeId from, const EvictionRanksFrame& frame)
 
 std::string VictimSearch::take_ranks_frame(KeyspaceId keyspace) {
   ranking_.unsent = false;
-  if (!is_ranked() || !walk_.is_surveyed() || !balance_.peers_can_evict()) return "";
+  if (!uses_rank_survey() || !walk_.is_surveyed() || !balance_.peers_can_evict()) return "";
   return EvictionRanksFrame{keyspace, static_cast<uint8_t>(limit_.policy), own_ranks()}.encode();
 }
 
 void VictimSearch::plan_survey(bool is_tick) {
-  const bool surveys = is_ranked() && balance_.is_near_limit();
+  const bool surveys = uses_rank_survey() && balance_.is_near_limit();
   if (!surveys && ranking_.near_limit_since != kNever) walk_.forget_survey();
   ranking_.near_limit_since = surveys ? std::min(ranking_.near_limit_since, loop_.now()) : kNever;
   ranking_.survey_due =
@@ -73,7 +73,7 @@ void VictimSearch::plan_survey(bool is_tick) {
 
 // Whether victims are chosen by comparison with a survey of all keys. If not, each sample loses its own worst keys, and
 // the nodes divide the excess by their sizes alone.
-bool VictimSearch::is_ranked() const {
+bool VictimSearch::uses_rank_survey() const {
   const bool random = !tracks_uses(limit_.policy) && limit_.policy != EvictionPolicy::kVolatileTtl;
   return !random && balance_.keys() >= kRankedKeysMin;
 }
@@ -94,11 +94,11 @@ NodeRanks VictimSearch::own_ranks() {
   return {balance_.own_evictable_bytes(), walk_.survey().quantiles()};
 }
 
-void VictimSearch::share_by_ranks(bool is_tick) {
+void VictimSearch::divide_excess_among_nodes(bool is_tick) {
   if (!std::exchange(ranking_.changed, false) && !is_tick) return;
   const Instant now = loop_.now();
   std::erase_if(ranking_.heard, [now](const auto& heard) { return now >= heard.second.at + kSizeSilentAfter; });
-  const NodeRanks own = is_ranked() && !ranking_.heard.empty() ? own_ranks() : NodeRanks();
+  const NodeRanks own = uses_rank_survey() && !ranking_.heard.empty() ? own_ranks() : NodeRanks();
   if (own.bytes == 0 || own.ranks.empty()) {
     ranking_.own_fraction = kEvictableFraction;
     return balance_.set_cold_fractions({});
@@ -137,20 +137,20 @@ void VictimSearch::advance(uint64_t victims_wanted) {
   if (!is_listed(own)) return fetch_page(*page, own.serial);
   ExpiringKeys::Page rows = own.expiring->page_after(page->after, page->rows_max);
   std::string after = rows.size() == page->rows_max ? rows.back().first : "";
-  take_page(page->range, own, std::move(rows), std::move(after));
+  sample_keys_of_page(page->range, own, std::move(rows), std::move(after));
 }
 
 void VictimSearch::end_sample() {
   ranking_.survey_due = false;
   ranking_.sampled_at_size = balance_.size();
-  if (is_ranked() && (!walk_.is_surveyed() || balance_.own_excess() == 0)) {
+  if (uses_rank_survey() && (!walk_.is_surveyed() || balance_.own_excess() == 0)) {
     const bool was_surveyed = walk_.is_surveyed();
     walk_.survey_sample();
     ranking_.changed = ranking_.unsent = true;
     if (walk_.is_surveyed() && !was_surveyed) owner_.report_soon();  // The other nodes may be waiting for these ranks.
     return owner_.wake();
   }
-  const bool by_survey = is_ranked() && !avoids_busy_keys_;
+  const bool by_survey = uses_rank_survey() && !avoids_busy_keys_;
   const bool had_keys = walk_.has_sample();
   victims_ = by_survey
                  ? walk_.take_among_worst(ranking_.own_fraction, [this](auto& landmark) { return rerank(landmark); })
@@ -170,7 +170,7 @@ void VictimSearch::enter_range(RangeId range, LedRange& own) {
     return;
   const uint64_t bytes_max = std::min(node_.memory->total() / kListsShareOfBudget, kListsBytesMax) / led_.size();
   own.expiring = std::make_shared<ExpiringKeys>(bytes_max);
-  ranges_.find(range)->cache().follow_expiring(own.expiring);
+  ranges_.find(range)->cache().attach_expiring_keys(own.expiring);
 }
 
 void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
@@ -198,13 +198,13 @@ void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
       rows.emplace_back(std::move(key), expiry_in_meta_row(value));
     }
     std::string after = page.full(rows.size(), bytes) ? rows.back().first : "";
-    take_page(range, *own, std::move(rows), std::move(after));
+    sample_keys_of_page(range, *own, std::move(rows), std::move(after));
   };
   ranges_.find(wanted.range)->tablet().fetch({{}, {page}, nullptr}, loop_.unless_stopped(life_.guard(std::move(done))));
 }
 
 // `after` is the last of the rows, or empty at the end of the range.
-void VictimSearch::take_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after) {
+void VictimSearch::sample_keys_of_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after) {
   const ReplicaCache cache = ranges_.find(range)->cache();
   const bool tracked = tracks_uses(limit_.policy), last = after.empty();
   const bool fills_list = own.expiring != nullptr && !own.expiring->is_complete();
@@ -223,12 +223,12 @@ void VictimSearch::take_page(RangeId range, LedRange& own, ExpiringKeys::Page ro
     if (fills_list) own.expiring->set(row_key, expire_ms);
     const uint64_t use_hash = tracked ? cache.use_hash(key) : 0;
     const KeyUse use = tracked ? cache.use_of(use_hash) : KeyUse();
-    const bool avoided = avoids_busy_keys_ && !cache.is_free(key);
+    const bool avoided = avoids_busy_keys_ && !cache.is_evictable_now(key);
     const uint64_t rank = avoided ? 0 : eviction_rank(limit_.policy, use, expire_ms, random.next()) | 1U;
     keys.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms, use_hash});
   }
   own.found = own.found || !keys.empty();
-  walk_.take_page(std::move(keys), passed, std::move(after));
+  walk_.add_page_to_sample(std::move(keys), passed, std::move(after));
   owner_.wake();
   if (!last) return;
   if (fills_list) own.expiring->mark_filled();

@@ -57,12 +57,12 @@ class VictimSearch : DataPlanePart {
   void plan_survey(bool is_tick);
   bool needs_survey() const { return ranking_.survey_due; }
 
-  void take_peer_ranks(NodeId from, const EvictionRanksFrame& frame);
+  void record_peer_ranks(NodeId from, const EvictionRanksFrame& frame);
   bool has_unsent_ranks() const { return ranking_.unsent; }
   // Returns the encoded ranks of this node, and counts them as sent. Empty: there are none, or no node needs them.
   std::string take_ranks_frame(KeyspaceId keyspace);
   // Tells the SizeBalance how to divide the excess among the nodes. Between ticks it acts only if ranks have changed.
-  void share_by_ranks(bool is_tick);
+  void divide_excess_among_nodes(bool is_tick);
   bool awaits_peer_ranks() const;  // True: eviction should wait briefly for the first ranks of another node.
 
  private:
@@ -81,13 +81,13 @@ class VictimSearch : DataPlanePart {
     uint64_t sampled_at_size = 0;  // The size of the keyspace at the end of the last sample.
   };
 
-  bool is_ranked() const;
+  bool uses_rank_survey() const;
   bool rerank(RankSurvey::Landmark& landmark) const;
   NodeRanks own_ranks();
   void end_sample();
   void enter_range(RangeId range, LedRange& own);
   void fetch_page(const VictimWalk::Page& wanted, uint64_t serial);
-  void take_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after);
+  void sample_keys_of_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after);
 
   Owner& owner_;
   Ranges& ranges_;

@@ -23,7 +23,7 @@ std::optional<VictimWalk::Page> VictimWalk::next_page(std::span<const Range> ran
   return Page{range_, after_, std::min(lacking, kWalkPageRowsMax)};
 }
 
-void VictimWalk::take_page(std::vector<Victim> keys, uint64_t rows, std::string after) {
+void VictimWalk::add_page_to_sample(std::vector<Victim> keys, uint64_t rows, std::string after) {
   sample_.insert(sample_.end(), std::make_move_iterator(keys.begin()), std::make_move_iterator(keys.end()));
   rows_ += rows;
   after_ = std::move(after);
@@ -50,7 +50,7 @@ void VictimWalk::add_to_survey() {
 
 std::vector<Victim> VictimWalk::take_worst() {
   barren_rows_ = 0;
-  keep_worst(sample_);
+  keep_best_victims(sample_);
   return end_sample();
 }
 
@@ -70,7 +70,7 @@ std::vector<Victim> VictimWalk::take_among_worst(double fraction,
   if (barren && barren_rows_ >= std::min(2 * round_rows_, kBarrenRowsMax)) return take_worst();
   if (!barren) barren_rows_ = 0;
   survey_.drop_victims(cutoff);
-  keep_from_rank(sample_, cutoff);
+  drop_below_rank(sample_, cutoff);
   return end_sample();
 }
 

@@ -37,7 +37,7 @@ class VictimWalk {
   std::optional<Page> next_page(std::span<const Range> ranges, uint64_t victims);
   // Takes the keys of that page which the policy may evict. It had `rows` rows, and `after` is its last one, or empty
   // at the end of the range.
-  void take_page(std::vector<Victim> keys, uint64_t rows, std::string after);
+  void add_page_to_sample(std::vector<Victim> keys, uint64_t rows, std::string after);
   void skip_range();  // The page could not be read.
 
   // Call one of the next three functions when a sample is complete. Victims are sorted, with the worst key last.

@@ -21,22 +21,22 @@ using LineWords = std::vector<std::string>;
 
 constexpr size_t kShortReplyBytes = 256;  // This much of each reply is kept, however long the earlier replies were.
 
-Error wrong_line(size_t at, std::string_view why) {
+Error invalid_command_error(size_t at, std::string_view why) {
   return {ErrorCode::kInvalidArgument, fmt::format("command {} {}", at + 1, why)};
 }
 
 Result<LineWords> words_of_line(size_t at, const std::string& line) {
   const ParserLimits limits;
   if (line.size() >= limits.inline_bytes_max)
-    return wrong_line(at, fmt::format("is not shorter than {} bytes", limits.inline_bytes_max));
+    return invalid_command_error(at, fmt::format("is not shorter than {} bytes", limits.inline_bytes_max));
   if (line.find_first_of(std::string_view("\r\n\0", 3)) != std::string::npos)
-    return wrong_line(at, R"(holds a line end or a zero byte; write "\n" or "\x00", in double quotes)");
+    return invalid_command_error(at, R"(holds a line end or a zero byte; write "\n" or "\x00", in double quotes)");
   RequestParser parser(limits);
   // The leading blank makes the parser read an inline command, even if the line begins with '*'.
   const std::string input = " " + line + "\n";
   const ParseStatus status = parser.next(input).status;
   if (status != ParseStatus::kCommand)
-    return wrong_line(at, status == ParseStatus::kNeedMore ? "is empty" : "has unbalanced quotes");
+    return invalid_command_error(at, status == ParseStatus::kNeedMore ? "is empty" : "has unbalanced quotes");
   return LineWords(parser.argv().begin(), parser.argv().end());
 }
 
@@ -67,17 +67,20 @@ Result<void> check_admin_commands(const std::vector<LineWords>& commands) {
     if (!command.known() || !command.has_arity()) continue;
     const SessionCommand own = command.spec->session;
     if (needs_connection(command))
-      return wrong_line(at, "needs a connection that stays open, and this one ends with the request; use redis-cli");
+      return invalid_command_error(
+          at, "needs a connection that stays open, and this one ends with the request; use redis-cli");
     if (own == SessionCommand::kSelect && at + 1 == commands.size())
-      return wrong_line(at, "selects a keyspace for no command: the session ends with the request");
+      return invalid_command_error(at, "selects a keyspace for no command: the session ends with the request");
     if (own == SessionCommand::kMulti) multi = at;
     if (own == SessionCommand::kExec || own == SessionCommand::kDiscard || own == SessionCommand::kReset) multi.reset();
     const auto ms = multi ? std::nullopt : blocking_ms(*command.spec, command.argv);
     if (ms && (*ms == 0 || *ms > kBlockingMsMax - blocked_ms))
-      return wrong_line(at, fmt::format("may block too long: a request has {} ms for all timeouts", kBlockingMsMax));
+      return invalid_command_error(
+          at, fmt::format("may block too long: a request has {} ms for all timeouts", kBlockingMsMax));
     blocked_ms += ms.value_or(0);
   }
-  if (multi) return wrong_line(*multi, "begins a transaction without EXEC: the session ends with the request");
+  if (multi)
+    return invalid_command_error(*multi, "begins a transaction without EXEC: the session ends with the request");
   return {};
 }
 

@@ -154,7 +154,8 @@ CommandRouter::Admission CommandRouter::admit(CommandCall& call, Way way, RespWr
     return Admission::kRefused;
   }
   if (way == Way::kConvergent) {
-    if (const std::string refusal = range_router_.admit_convergent(call); !refusal.empty()) return refuse(refusal);
+    if (const std::string refusal = range_router_.convergent_admission_error(call); !refusal.empty())
+      return refuse(refusal);
   }
   // A transaction across ranges never queues here. It begins only when all earlier commands are answered, and each of
   // its steps waits for its own range.

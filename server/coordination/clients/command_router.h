@@ -112,10 +112,10 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
   void flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces, std::function<void(bool)> done);
   void flush_after_backup(const CommandCall& call);
-  void ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                     uint64_t import = 0);
-  void ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                         uint64_t import);
+  void run_in_each_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                            uint64_t import = 0);
+  void run_in_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                            uint64_t import);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool covers_only_own_slots(const CommandCall& call) const;

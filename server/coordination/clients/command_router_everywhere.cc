@@ -29,7 +29,7 @@
 
 namespace cairn::server {
 namespace {
-std::string feed_prevents_flush() {
+std::string flush_with_feed_error() {
   return error_reply(needs_level("emptying a keyspace with a feed", kFeedGapsLevel));
 }
 
@@ -48,7 +48,7 @@ bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& 
 }
 
 // Asks a range for the number of its keys, or of those in the database of the call.
-RangeBroadcast::Part count_of(const sharding::RangeMap::Span& span, bool of_one_database) {
+RangeBroadcast::Part key_count_request(const sharding::RangeMap::Span& span, bool of_one_database) {
   if (span.generation > 1) return {&kCountGenerationCommand, {std::to_string(span.generation)}};
   return {of_one_database ? &kCountDatabaseCommand : &kCountKeysCommand};
 }
@@ -141,12 +141,12 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
                     [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
-  const uint64_t import = flushes && call.argv.size() > 1 ? import_in_word(call.argv[1]) : 0;
+  const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
   // A leader of an older build would refuse its part, after the other ranges have been emptied.
   if (flushes && level() < kFeedGapsLevel && has_feed_among(keyspaces_of(call), hub_))
-    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, feed_prevents_flush()); });
-  if (flushes && import == 0 && flush_guard_.may_hold_back()) return flush_after_backup(bare);
-  ask_keyspaces(bare, keyspaces_of(call), deadline, false, import);
+    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, flush_with_feed_error()); });
+  if (flushes && import == 0 && flush_guard_.may_require_backup()) return flush_after_backup(bare);
+  run_in_each_keyspace(bare, keyspaces_of(call), deadline, false, import);
 }
 
 std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) const {
@@ -174,13 +174,15 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
     RangeBroadcast all{{find_command("DBSIZE"), {}, flush.place, flush.proto, flush.target}, kNever, {}, {}};
     all.call.place.keyspace = keyspace;
     all.call.target.consistency = Consistency::kDefault;
-    all.part_for = [of_one_database](const sharding::RangeMap::Span& span) { return count_of(span, of_one_database); };
+    all.part_for = [of_one_database](const sharding::RangeMap::Span& span) {
+      return key_count_request(span, of_one_database);
+    };
     all.done = [counted](const std::vector<std::string>& counts, std::string_view error) {
       uint64_t sum = 0;
       for (std::string_view count : counts) sum += static_cast<uint64_t>(take_head(count).number);
       counted(error.empty() ? sum : UINT64_MAX);
     };
-    ask_all(loop_, ranges_, range_router_, std::move(all));
+    broadcast_to_ranges(loop_, ranges_, range_router_, std::move(all));
   };
   const auto go_on = [=, this, done = std::move(done)](bool is_empty) {
     is_empty ? flush_removes_any(flush, keyspaces, done) : done(true);
@@ -217,18 +219,18 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
         if (level() < kFeedGapsLevel && has_feed_among(keyspaces, hub_))
-          return range_router_.deliver(call.target, feed_prevents_flush());
-        ask_keyspaces(call, keyspaces, kNever, false);
+          return range_router_.deliver(call.target, flush_with_feed_error());
+        run_in_each_keyspace(call, keyspaces, kNever, false);
       });
 }
 
 // DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
 // gone already. `import` is the number of the import or restore whose flush this is, or 0.
-void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                                  uint64_t import) {
+void CommandRouter::run_in_each_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                         bool flushed, uint64_t import) {
   const KeyspaceId keyspace = keyspaces.back();
   if (call.spec->evaluate == nullptr || !has_merge_under_way(node_.directory, keyspace))
-    return ask_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
+    return run_in_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
   // A flush fails if two ranges merge after it has emptied only one of them. So it first waits for the known merges.
   const auto is_given_up = [this, target = call.target, grace_end = loop_.now() + kClosedClientGrace] {
     const bool closed = target.kind == ReplyTarget::Kind::kSession && range_router_.forwarding().closed(target.id);
@@ -237,14 +239,14 @@ void CommandRouter::ask_keyspaces(CommandCall call, std::vector<KeyspaceId> keys
   const auto is_over = [=, this] { return is_given_up() || !has_merge_under_way(node_.directory, keyspace); };
   loop_.run_later([=, this] {
     loop_.poll_until(loop_.now() + node_.options.wait_for_leader, is_over, [=, this] {
-      if (!is_given_up()) return ask_last_keyspace(call, keyspaces, kNever, flushed, import);
+      if (!is_given_up()) return run_in_last_keyspace(call, keyspaces, kNever, flushed, import);
       range_router_.deliver(call.target, error_of_parts(error_reply(kClientClosed), flushed));
     });
   });
 }
 
-void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
-                                      bool flushed, uint64_t import) {
+void CommandRouter::run_in_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                         bool flushed, uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = covers_only_own_slots(call);
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
@@ -260,7 +262,7 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
         range_router_.deliver(target, reply);
       });
     return indexes_.drop_client_indexes(keyspace, [=, this](std::string_view error) {
-      if (error.empty()) return ask_keyspaces(call, keyspaces, kNever, true, import);
+      if (error.empty()) return run_in_each_keyspace(call, keyspaces, kNever, true, import);
       range_router_.deliver(call.target, error_of_parts(error, flushed));
     });
   }
@@ -276,7 +278,7 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
     const auto advertised = share ? node_.directory.range_map().locate(first) : std::nullopt;
     if (share && (!advertised || node_.directory.owner(*advertised) != node_.identity.node)) return {};
     if (import != 0) return {&kFlushGenerationCommand, {std::to_string(span.generation), std::to_string(import)}};
-    if (counts) return count_of(span, is_default(keyspace) && has_databases(*this));
+    if (counts) return key_count_request(span, is_default(keyspace) && has_databases(*this));
     if (span.generation > 1) return {&kFlushGenerationCommand, {std::to_string(span.generation)}};
     return {call.spec};
   };
@@ -286,14 +288,14 @@ void CommandRouter::ask_last_keyspace(CommandCall call, std::vector<KeyspaceId> 
       // Drop the indexes that were created during the flush.
       indexes_.drop_client_indexes(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
-      return ask_keyspaces(call, keyspaces, kNever, some, import);
+      return run_in_each_keyspace(call, keyspaces, kNever, some, import);
     if (!error.empty())
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
     int64_t sum = 0;
     for (std::string_view reply : replies) sum += take_head(reply).number;
     range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
   };
-  ask_all(loop_, ranges_, range_router_, std::move(all));
+  broadcast_to_ranges(loop_, ranges_, range_router_, std::move(all));
 }
 
 // ---- requests to the system range ----

@@ -12,7 +12,7 @@ namespace {
 constexpr std::string_view kFlushMayRun = "+OK\r\n";
 constexpr std::string_view kClientHasLeft = "its client has closed the connection";
 
-std::string nothing_removed(const FlushGuard::Flush& flush, std::string_view why) {
+std::string backup_required_error(const FlushGuard::Flush& flush, std::string_view why) {
   return error_reply(fmt::format("ERR nothing was removed: {} needs a backup first, and {}", flush.what, why));
 }
 }  // namespace
@@ -23,13 +23,13 @@ const BackupCatalog& FlushGuard::catalog() const {
   return catalog_;
 }
 
-bool FlushGuard::may_hold_back() const {
+bool FlushGuard::may_require_backup() const {
   const bool has_store = hub_.saves != nullptr && hub_.saves->has_store();
-  return catalog().flush_store() != nullptr || (has_store && node_.directory.level() >= kUndoLevel);
+  return catalog().store_for_pre_flush_backup() != nullptr || (has_store && node_.directory.level() >= kUndoLevel);
 }
 
 bool FlushGuard::guards(KeyspaceId keyspace) const {
-  if (catalog().flush_store() == nullptr || keyspace == kCursorKeyspace) return false;
+  if (catalog().store_for_pre_flush_backup() == nullptr || keyspace == kCursorKeyspace) return false;
   return !node_.directory.keyspaces().contains(keyspace) || !is_cache(node_.directory.keyspace(keyspace).limit);
 }
 
@@ -44,12 +44,12 @@ void FlushGuard::await_backup(Flush flush, ReplyDone done) {
     --waiting_;
     done(reply);
   };
-  hub_.shared->learn_keyspaces([this, flush = std::move(flush), end](std::string_view reply) {
+  hub_.shared->refresh_keyspaces([this, flush = std::move(flush), end](std::string_view reply) {
     if (reply.starts_with('-')) return end(reply);
-    if (catalog().flush_store() == nullptr) return end(kFlushMayRun);
+    if (catalog().store_for_pre_flush_backup() == nullptr) return end(kFlushMayRun);
     flush.needs_backup([this, flush, end](bool is_needed) {
       if (!is_needed) return end(kFlushMayRun);
-      flush.is_wanted() ? order_backup(flush, end) : end(nothing_removed(flush, kClientHasLeft));
+      flush.is_wanted() ? order_backup(flush, end) : end(backup_required_error(flush, kClientHasLeft));
     });
   });
 }
@@ -58,17 +58,17 @@ void FlushGuard::order_backup(const Flush& flush, const ReplyDone& done) {
   const auto serial = std::make_shared<uint64_t>();
   const auto change = [this, serial, what = flush.what](std::string_view present) -> Result<std::string> {
     BackupCatalog next = BackupCatalog::decode(present);
-    *serial = next.order_before_flush(what, loop_.wall_ms());
+    *serial = next.request_backup_before_flush(what, loop_.wall_ms());
     return next.encode();
   };
   hub_.shared->change(ClusterWideValues::Name::kBackups, change, [=, this](std::string_view reply) {
     if (reply.starts_with('-'))
-      return done(nothing_removed(flush, fmt::format("none can begin: {}", first_line_of(reply))));
-    *serial == 0 ? done(kFlushMayRun) : await_end(*serial, flush, done);
+      return done(backup_required_error(flush, fmt::format("none can begin: {}", first_line_of(reply))));
+    *serial == 0 ? done(kFlushMayRun) : await_backup_end(*serial, flush, done);
   });
 }
 
-void FlushGuard::await_end(uint64_t serial, const Flush& flush, const ReplyDone& done) {
+void FlushGuard::await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done) {
   flush.waits_for(serial);
   const auto has_only_cut = [this, serial] {
     return CAIRN_PLANTED("flush-after-the-cut") && catalog().job && catalog().job->serial == serial &&
@@ -88,11 +88,11 @@ void FlushGuard::await_end(uint64_t serial, const Flush& flush, const ReplyDone&
   };
   loop_.poll_until(kNever, is_over, [=, this] {
     const BackupCatalog::Ended* ended = catalog().find_ended(serial);
-    if (!flush.is_wanted()) return done(nothing_removed(flush, kClientHasLeft));
+    if (!flush.is_wanted()) return done(backup_required_error(flush, kClientHasLeft));
     if ((ended != nullptr && ended->good) || has_only_cut()) return done(kFlushMayRun);
-    done(nothing_removed(flush, ended != nullptr
-                                    ? fmt::format("the job backup-{} has failed: {}", serial, ended->text)
-                                    : fmt::format("this node cannot tell how the job backup-{} ends", serial)));
+    done(backup_required_error(flush, ended != nullptr
+                                          ? fmt::format("the job backup-{} has failed: {}", serial, ended->text)
+                                          : fmt::format("this node cannot tell how the job backup-{} ends", serial)));
   });
 }
 

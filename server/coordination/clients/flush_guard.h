@@ -31,7 +31,7 @@ class FlushGuard : DataPlanePart {
   FlushGuard(const DataPlanePart& part, SessionHub& hub) : DataPlanePart(part), hub_(hub) {}
 
   // False: a flush may run at once. A node with a backup store has to check first, because its schedule may be stale.
-  bool may_hold_back() const;
+  bool may_require_backup() const;
   // Whether a flush of this keyspace waits for a backup, as far as this node knows. Caches are exempt.
   bool guards(KeyspaceId keyspace) const;
   // `done` gets +OK when the flush may run, and otherwise an error. It never runs inside this call.
@@ -40,7 +40,7 @@ class FlushGuard : DataPlanePart {
  private:
   const BackupCatalog& catalog() const;
   void order_backup(const Flush& flush, const ReplyDone& done);
-  void await_end(uint64_t serial, const Flush& flush, const ReplyDone& done);
+  void await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done);
 
   SessionHub& hub_;
   size_t waiting_ = 0;

@@ -50,7 +50,7 @@ void OrderedWalk::start_from_arguments(Argv argv) {
 }
 
 // Sends a command to the range of `words[1]`, which is a key or a position in the key order.
-void OrderedWalk::send_words(const std::vector<std::string>& words, Step next) {
+void OrderedWalk::send_to_range_of_key(const std::vector<std::string>& words, Step next) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   send(argv, {place_.keyspace, sharding::key_slot(words[1])},
        [this, next](std::string_view reply) { (this->*next)(reply); });
@@ -78,14 +78,14 @@ void OrderedWalk::ask() {
   // Pages grow with the number of skipped keys. Otherwise a small LIMIT would cost one page for each expired key.
   KeyInterval asked = left_;
   asked.limit = std::max(left_.limit, passed_);
-  send_words(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::page);
+  send_to_range_of_key(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::on_page_reply);
 }
 
-void OrderedWalk::page(std::string_view reply) {
+void OrderedWalk::on_page_reply(std::string_view reply) {
   (void)take_head(reply);
   const ReplyHead looked_at = take_head(reply), next = take_head(reply), items = take_head(reply);
   const size_t before = items_.size();
-  if (items.type == 0 || !take_items(reply, items.children)) return fail(kBadPage);
+  if (items.type == 0 || !parse_page_items(reply, items.children)) return fail(kBadPage);
   const auto seen = static_cast<uint64_t>(looked_at.number);
   const uint64_t taken = items_.size() - before;
   if (form_ == CommandForm::kKeyInterval) passed_ += seen - std::min(seen, taken);
@@ -93,10 +93,10 @@ void OrderedWalk::page(std::string_view reply) {
   ended_ = !is_text(next);
   if (!ended_ && left_.reverse) left_.end = next.text;
   if (!ended_ && !left_.reverse) left_.start = next.text;
-  ask_long_values();
+  fetch_long_values();
 }
 
-bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
+bool OrderedWalk::parse_page_items(std::string_view items, uint64_t count) {
   for (uint64_t left = std::min(left_.limit, left_.values ? count / 2 : count); left > 0; --left) {
     const ReplyHead key = take_head(items), value = left_.values ? take_head(items) : ReplyHead();
     if (key.type == 0 || (left_.values && value.type == 0)) return false;
@@ -109,21 +109,21 @@ bool OrderedWalk::take_items(std::string_view items, uint64_t count) {
   return true;
 }
 
-void OrderedWalk::ask_long_values() {
+void OrderedWalk::fetch_long_values() {
   if (bytes_ > kReplyMax) return fail(kListingTooLong);
   const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
   if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
   if (complete_ == items_.size()) return continue_or_finish();
-  send_words({"GET", items_[complete_].key}, &OrderedWalk::long_value);
+  send_to_range_of_key({"GET", items_[complete_].key}, &OrderedWalk::on_long_value_reply);
 }
 
 // The key may have changed since its page was read.
-void OrderedWalk::long_value(std::string_view reply) {
+void OrderedWalk::on_long_value_reply(std::string_view reply) {
   Item& item = items_[complete_++];
   bytes_ += reply.size();
   if (const ReplyHead value = take_head(reply); is_text(value)) item.value = value.text;
-  ask_long_values();
+  fetch_long_values();
 }
 
 void OrderedWalk::continue_or_finish() {

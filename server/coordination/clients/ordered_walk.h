@@ -26,14 +26,14 @@ class OrderedWalk final : public RangeWalk {
   using Step = void (OrderedWalk::*)(std::string_view reply);
 
   void start_from_arguments(Argv argv);
-  void send_words(const std::vector<std::string>& words, Step next);
+  void send_to_range_of_key(const std::vector<std::string>& words, Step next);
   void on_cursor_position(std::string_view position);
   void ask() override;
   void rewind() override;
-  void page(std::string_view reply);
-  bool take_items(std::string_view items, uint64_t count);
-  void ask_long_values();
-  void long_value(std::string_view reply);
+  void on_page_reply(std::string_view reply);
+  bool parse_page_items(std::string_view items, uint64_t count);
+  void fetch_long_values();
+  void on_long_value_reply(std::string_view reply);
   void continue_or_finish();
   void finish();
 

@@ -69,7 +69,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
       if (error.empty() && !keyspaces_.empty()) return ask_next_keyspace();
       ended_(std::move(pages_), std::move(memory_), error);
     };
-    ask_all(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
+    broadcast_to_ranges(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
   }
 
  private:
@@ -188,7 +188,7 @@ class TimeSeriesCommandRunner::Storing : public std::enable_shared_from_this<Sto
       go_on();
     };
     ++open_;
-    ask_all(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
+    broadcast_to_ranges(owner_.loop_, owner_.ranges_, owner_.range_router_, std::move(all));
   }
 
   static RangeBroadcast::Part part_of(const Slice& slice, KeyspaceId keyspace, const sharding::RangeMap::Span& span) {

@@ -206,12 +206,12 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
 
   void copy(NodeId node, size_t part) {
     ++awaited_;
-    cuts_.calls_.ask(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}},
-                     in_phase([=, this](const Result<std::string>& answer) {
-                       std::vector<NodeId>& holders = cut_.parts[part].holders;
-                       if (answer && std::ranges::count(holders, node) == 0) holders.push_back(node);
-                       answered();
-                     }));
+    cuts_.calls_.send_request(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}},
+                              in_phase([=, this](const Result<std::string>& answer) {
+                                std::vector<NodeId>& holders = cut_.parts[part].holders;
+                                if (answer && std::ranges::count(holders, node) == 0) holders.push_back(node);
+                                answered();
+                              }));
   }
 
   void finish() {
@@ -292,8 +292,8 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
       holders.erase(holders.begin());
       self->read(part);
     };
-    cuts_.calls().ask(cut_.parts[part].holders.front(),
-                      request(part, CutRequest::Kind::kPage, page_requests_[part].encode()), answered);
+    cuts_.calls().send_request(cut_.parts[part].holders.front(),
+                               request(part, CutRequest::Kind::kPage, page_requests_[part].encode()), answered);
   }
 
   void read_copies(size_t part) {
@@ -304,7 +304,7 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
       if (copies->size() == self->cut_.parts[part].holders.size()) self->merge(part, std::move(*copies));
     };
     for (const NodeId holder : cut_.parts[part].holders)
-      cuts_.calls().ask(holder, request(part, CutRequest::Kind::kRows, page_requests_[part].place), answered);
+      cuts_.calls().send_request(holder, request(part, CutRequest::Kind::kRows, page_requests_[part].place), answered);
   }
 
   void merge(size_t part, std::vector<std::string> copies) {

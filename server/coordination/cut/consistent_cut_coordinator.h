@@ -38,8 +38,8 @@ class ConsistentCutCoordinator : DataPlanePart {
   void take(std::function<void(Result<Cut>)> done);
   // keep() renews the lease of a cut (a cluster-wide snapshot) on all nodes, and release() ends it. Any node may call
   // them. A node drops a cut kCutLease after it has last heard of it, when its disk is full, and when it stops.
-  void keep(uint64_t id) { calls_.tell_all(CutRequest::Kind::kKeep, id); }
-  void release(uint64_t id) { calls_.tell_all(CutRequest::Kind::kRelease, id); }
+  void keep(uint64_t id) { calls_.send_to_all_nodes(CutRequest::Kind::kKeep, id); }
+  void release(uint64_t id) { calls_.send_to_all_nodes(CutRequest::Kind::kRelease, id); }
 
   // Opens this node's copy of one range in a cluster-wide snapshot. It waits some seconds for a replica that lags. The
   // error kNotFound says that this node has no such copy.

@@ -26,19 +26,19 @@ Result<std::string> read_part(const storage::TabletImage& image, const CutReques
 }
 }  // namespace
 
-void ConsistentCutRpc::ask(NodeId node, const CutRequest& request, Done done) {
+void ConsistentCutRpc::send_request(NodeId node, const CutRequest& request, Done done) {
   CAIRN_ASSERT(request.kind >= CutRequest::Kind::kCopy && request.cut.parts.size() == 1);
-  if (node == node_.identity.node) return serve(request, std::move(done));
-  if (!node_.reaches(node)) return report_silence(node, std::move(done));
+  if (node == node_.identity.node) return handle_request(request, std::move(done));
+  if (!node_.reaches(node)) return fail_as_unreachable(node, std::move(done));
   send(node, pending_.add(node, loop_.now() + kAnswerAwaited, std::move(done)), request);
 }
 
-void ConsistentCutRpc::tell_all(CutRequest::Kind kind, uint64_t cut) {
+void ConsistentCutRpc::send_to_all_nodes(CutRequest::Kind kind, uint64_t cut) {
   const CutRequest request{kind, {cut, 0, {}}};
   for (const auto& [node, record] : node_.directory.nodes()) {
     if (node != node_.identity.node && node_.reaches(node)) send(node, 0, request);
   }
-  serve(request, {});
+  handle_request(request, {});
 }
 
 void ConsistentCutRpc::send(NodeId node, uint64_t number, const CutRequest& request) {
@@ -64,17 +64,18 @@ void ConsistentCutRpc::on_frame(NodeId from, std::string_view frame) {
   const auto kind = static_cast<CutRequest::Kind>(code);
   auto cut = Cut::decode(in.bytes());
   if (!cut || kind > CutRequest::Kind::kRows || (kind >= CutRequest::Kind::kCopy && cut->parts.size() != 1)) return;
-  serve({kind, std::move(*cut), std::string(in.rest())}, [this, from, number](const Result<std::string>& result) {
-    std::string answer = begin(FrameKind::kCutAnswer);
-    put_u64(answer, number);
-    put_u8(answer, result ? 0 : 1);
-    const bool large = (answer += result ? *result : result.error().message).size() > kLargeFrameBytes;
-    sender_.send(from, std::move(answer), large);
-  });
+  handle_request({kind, std::move(*cut), std::string(in.rest())},
+                 [this, from, number](const Result<std::string>& result) {
+                   std::string answer = begin(FrameKind::kCutAnswer);
+                   put_u64(answer, number);
+                   put_u8(answer, result ? 0 : 1);
+                   const bool large = (answer += result ? *result : result.error().message).size() > kLargeFrameBytes;
+                   sender_.send(from, std::move(answer), large);
+                 });
 }
 
-void ConsistentCutRpc::serve(const CutRequest& request, Done done) {
-  if (request.kind == CutRequest::Kind::kKeep) return cut_images_.keep(request.cut.id);
+void ConsistentCutRpc::handle_request(const CutRequest& request, Done done) {
+  if (request.kind == CutRequest::Kind::kKeep) return cut_images_.renew_lease(request.cut.id);
   if (request.kind == CutRequest::Kind::kRelease) return cut_images_.release(request.cut.id);
   auto read = [this, request, done = std::move(done)](Result<CutImages::Image> image) {
     if (!image) return done(std::move(image).error());
@@ -84,11 +85,12 @@ void ConsistentCutRpc::serve(const CutRequest& request, Done done) {
                            [result, done] { done(std::move(*result)); });
   };
   const CutPart& part = request.cut.parts.front();
-  if (request.kind == CutRequest::Kind::kCopy) return cut_images_.copy(request.cut.id, part.range.id, std::move(read));
+  if (request.kind == CutRequest::Kind::kCopy)
+    return cut_images_.capture_convergent_image(request.cut.id, part.range.id, std::move(read));
   cut_images_.open(request.cut.id, part.range.id, part.mark, std::move(read));
 }
 
-void ConsistentCutRpc::report_silence(NodeId node, Done done) {
+void ConsistentCutRpc::fail_as_unreachable(NodeId node, Done done) {
   loop_.run_later([node, done = std::move(done)] {
     done(Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", node.value)});
   });

@@ -29,8 +29,9 @@ class ConsistentCutRpc : DataPlanePart {
 
   // `node` may be this node. `done` runs once, in a later iteration of the event loop. Requires: the request has a kind
   // with an answer.
-  void ask(NodeId node, const CutRequest& request, Done done);
-  void tell_all(CutRequest::Kind kind, uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
+  void send_request(NodeId node, const CutRequest& request, Done done);
+  void send_to_all_nodes(CutRequest::Kind kind,
+                         uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
 
   void on_frame(NodeId from, std::string_view frame);
   void peer_lost(NodeId peer) { pending_.peer_lost(peer); }
@@ -38,11 +39,11 @@ class ConsistentCutRpc : DataPlanePart {
 
  private:
   void send(NodeId node, uint64_t number, const CutRequest& request);
-  void serve(const CutRequest& request, Done done);
-  void report_silence(NodeId node, Done done);
+  void handle_request(const CutRequest& request, Done done);
+  void fail_as_unreachable(NodeId node, Done done);
 
   CutImages& cut_images_;
-  PendingRequests<Done> pending_{std::bind_front(&ConsistentCutRpc::report_silence, this), loop_.random()};
+  PendingRequests<Done> pending_{std::bind_front(&ConsistentCutRpc::fail_as_unreachable, this), loop_.random()};
 };
 
 }  // namespace cairn::server

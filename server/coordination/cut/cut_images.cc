@@ -14,7 +14,7 @@ namespace {
 constexpr Duration kImageAwaited = 5 * kSecond;
 }
 
-void CutImages::marked(Replica& replica, uint64_t cut) {
+void CutImages::on_marker_applied(Replica& replica, uint64_t cut) {
   if (!CAIRN_PLANTED("late-checkpoint") || replica.range() == kSystemRange)
     return capture_image(replica, cut, replica.applied());
   loop_.run_after(10 * kMillisecond, [this, range = replica.range(), cut, mark = replica.applied()] {
@@ -33,7 +33,7 @@ void CutImages::capture_image(Replica& replica, uint64_t cut, LogIndex mark) {
 
 // Waits until the replica has applied everything, because a large write is acknowledged before that. A node with a full
 // disk would soon drop its snapshot, so it offers none.
-void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
+void CutImages::capture_convergent_image(uint64_t cut, RangeId convergent, Opened done) {
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);
     return replica != nullptr && convergent_.coordinates(convergent) && replica->leads() && replica->applier().idle() &&
@@ -45,7 +45,7 @@ void CutImages::copy(uint64_t cut, RangeId convergent, Opened done) {
   });
 }
 
-void CutImages::keep(uint64_t cut) {
+void CutImages::renew_lease(uint64_t cut) {
   if (const auto found = held_.find(cut); found != held_.end()) found->second.lease_end = loop_.now() + kCutLease;
 }
 

@@ -34,10 +34,11 @@ class CutImages : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), convergent_(convergent) {}
 
   // Snapshots the replica's rows. It has just applied the log entry that marks the cluster-wide snapshot `cut`.
-  void marked(Replica& replica, uint64_t cut);
+  void on_marker_applied(Replica& replica, uint64_t cut);
   // Snapshots this node's replica of a convergent range as it is now, and keeps the result under the log index 0.
-  void copy(uint64_t cut, RangeId convergent, Opened done);
-  void keep(uint64_t cut);  // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
+  void capture_convergent_image(uint64_t cut, RangeId convergent, Opened done);
+  void renew_lease(
+      uint64_t cut);  // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
   void release(uint64_t cut) { held_.erase(cut); }
   void tick(bool has_room);  // Drops the snapshots whose lease is over, and all snapshots if the disk is full.
 

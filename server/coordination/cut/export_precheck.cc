@@ -13,7 +13,7 @@ namespace cairn::server {
 namespace {
 using OddKind = KeyPage::Odd::Kind;
 
-std::string counted(uint64_t count, std::string_view one, std::string_view many, std::string_view first) {
+std::string count_with_example(uint64_t count, std::string_view one, std::string_view many, std::string_view first) {
   return count == 1 ? fmt::format("1 {} ({})", one, first) : fmt::format("{} {} (such as {})", count, many, first);
 }
 }  // namespace
@@ -36,15 +36,17 @@ ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const 
   Losses lost;
   for (const auto& [kind, tally] : odd_) {
     if (kind == OddKind::kSeries)
-      lost.unwritten.push_back(counted(tally.count, "time series", "time series", tally.first));
+      lost.unwritten.push_back(count_with_example(tally.count, "time series", "time series", tally.first));
     if (kind == OddKind::kDocument && !dialect_.documents)
-      lost.unsupported.push_back(counted(tally.count, "JSON document", "JSON documents", tally.first));
+      lost.unsupported.push_back(count_with_example(tally.count, "JSON document", "JSON documents", tally.first));
     if (kind == OddKind::kBloomFilter)
-      lost.unwritten.push_back(counted(tally.count, "Bloom filter", "Bloom filters", tally.first));
+      lost.unwritten.push_back(count_with_example(tally.count, "Bloom filter", "Bloom filters", tally.first));
     if (kind == OddKind::kSiblings)
-      lost.unsupported.push_back("the older siblings of " + counted(tally.count, "string", "strings", tally.first));
+      lost.unsupported.push_back("the older siblings of " +
+                                 count_with_example(tally.count, "string", "strings", tally.first));
     if (kind == OddKind::kExpiringFields && dialect_.field_expiries == rdb::Dialect::FieldExpiries::kNone)
-      lost.unsupported.push_back("the expiries of fields in " + counted(tally.count, "hash", "hashes", tally.first));
+      lost.unsupported.push_back("the expiries of fields in " +
+                                 count_with_example(tally.count, "hash", "hashes", tally.first));
   }
   Tally indexes;
   for (const auto& [keyspace, known] : directory.all_indexes()) {
@@ -54,7 +56,7 @@ ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const 
                                   directory.keyspace(keyspace).number);
     }
   }
-  if (indexes.count > 0) lost.unwritten.push_back(counted(indexes.count, "index", "indexes", indexes.first));
+  if (indexes.count > 0) lost.unwritten.push_back(count_with_example(indexes.count, "index", "indexes", indexes.first));
   return lost;
 }
 
@@ -78,8 +80,8 @@ std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const
   return lines;
 }
 
-std::string ExportPrecheck::head(const Directory& directory, uint64_t wall_ms,
-                                 std::span<const std::string> remarks) const {
+std::string ExportPrecheck::rdb_file_header(const Directory& directory, uint64_t wall_ms,
+                                            std::span<const std::string> remarks) const {
   std::string out = dialect_.head(odd_.contains(OddKind::kExpiringFields));
   const auto note = [&](std::string_view name, std::string_view text) {
     rdb::put_string(out += static_cast<char>(rdb::kNoteRecord), name);

@@ -30,7 +30,7 @@ class ExportPrecheck {
   // Returns one printable line for each thing that whoever loads the file should know.
   std::vector<std::string> notes(const Directory& directory) const;
   // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.
-  std::string head(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
+  std::string rdb_file_header(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
 
  private:
   struct Tally {

@@ -27,22 +27,22 @@ constexpr uint64_t kSurveyedPages = 8;
 // The flags of an encoded ExportPageRequest.
 constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;
 
-Error unreadable(const sharding::RangeDescriptor& range, std::string_view key) {
+Error unreadable_key_error(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
           fmt::format("the rows of key {} in range {} cannot be read", sharding::quoted(key), range.id.value)};
 }
 
 Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range,
                              const ExportPageRequest& page_request, uint64_t database, const std::string& key) {
-  if (!page_request.skips_unreadable) return unreadable(range, key);
+  if (!page_request.skips_unreadable) return unreadable_key_error(range, key);
   page.odd.push_back({Odd::Kind::kUnreadable, database, key});
   page.census.add_unreadable(database, key);
   return {};
 }
 
 // The meta rows of a database from `first` on.
-storage::RowPage meta_rows(const sharding::RangeDescriptor& range, KeyspaceId id, std::string_view first,
-                           uint64_t bytes) {
+storage::RowPage meta_rows_page_request(const sharding::RangeDescriptor& range, KeyspaceId id, std::string_view first,
+                                        uint64_t bytes) {
   storage::RowPage page{.prefix = {}, .start_after = std::string(first), .start_included = true, .bytes_max = bytes};
   sharding::append_keyspace_prefix(page.prefix, id);
   page.skip = &sharding::meta_row_behind;
@@ -54,7 +54,7 @@ storage::RowPage meta_rows(const sharding::RangeDescriptor& range, KeyspaceId id
 }
 
 // Returns where the next rows begin; empty: there are none.
-std::string collect(storage::PinnedRows& rows, const storage::RowPage& page, PageRows& found) {
+std::string collect_page_rows(storage::PinnedRows& rows, const storage::RowPage& page, PageRows& found) {
   uint64_t bytes = 0;
   rows.scan(page, [&](std::string_view key, std::string_view value) {
     bytes += key.size() + value.size();
@@ -96,14 +96,15 @@ class PageReader {
 
   Result<KeyPage> read() {
     const uint8_t databases = has_databases(range_) ? kDatabases : 1;
-    if (database_ >= databases) return unreadable(range_, {});
+    if (database_ >= databases) return unreadable_key_error(range_, {});
     if (has_databases(range_)) (void)enter_database(ctx_, database_);
     // A page that continues a large key contains no further key.
     const uint64_t bytes = is_inside()            ? 1
                            : page_request_.survey ? kSurveyedPages * page_request_.bytes
                                                   : page_request_.bytes;
     PageRows metas;
-    const std::string behind = collect(rows_, meta_rows(range_, ctx_.keyspace, row_, bytes), metas);
+    const std::string behind =
+        collect_page_rows(rows_, meta_rows_page_request(range_, ctx_.keyspace, row_, bytes), metas);
     const Result<bool> all = add_keys(metas);
     if (rows_.error()) return *rows_.error();
     if (!all) return all.error();
@@ -170,7 +171,7 @@ class PageReader {
     view_.drop_kept();
     made_bytes_ += record_.size();
     const bool has_left = has_record && begun && trial_ != Trial::kRunning;
-    if (!call.ok()) return has_left ? unreadable(range_, name) : skip_key(name);
+    if (!call.ok()) return has_left ? unreadable_key_error(range_, name) : skip_key(name);
     if (has_record && page_request_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
     if (trial_ == Trial::kRunning) {
       if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);
@@ -253,7 +254,8 @@ class PageReader {
   KeyPage page_;
 };
 
-std::string ask_versioned(std::string_view command, std::string_view key, std::string_view row, uint64_t now_ms) {
+std::string run_on_versioned_row(std::string_view command, std::string_view key, std::string_view row,
+                                 uint64_t now_ms) {
   std::string bytes;
   RespWriter reply(bytes, 2);
   const std::string_view argv[] = {command, key};
@@ -275,7 +277,7 @@ bool keep_newest_sibling(consensus::Versioned& state) {
 std::optional<std::string> versioned_record(std::string_view key, std::string row, uint64_t now_ms, bool& siblings) {
   std::string record;
   consensus::Stamp stamp;
-  if (std::string_view text; is_replaced_row(row, stamp, text)) {
+  if (std::string_view text; decode_simple_string_row(row, stamp, text)) {
     rdb::put_record_head(record, rdb::Type::kString, key, 0);
     rdb::put_string(record, text);
     return record;
@@ -284,8 +286,8 @@ std::optional<std::string> versioned_record(std::string_view key, std::string ro
   if (!state) return std::nullopt;
   siblings = keep_newest_sibling(*state);
   if (siblings) row = encode_row(*state);
-  const std::string dumped = ask_versioned("DUMP", key, row, now_ms),
-                    expiry = ask_versioned("PEXPIRETIME", key, row, now_ms);
+  const std::string dumped = run_on_versioned_row("DUMP", key, row, now_ms),
+                    expiry = run_on_versioned_row("PEXPIRETIME", key, row, now_ms);
   if (dumped.starts_with('-')) return std::nullopt;
   std::string_view payload = dumped, number = expiry;
   payload = take_head(payload).text;
@@ -307,7 +309,8 @@ Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const shardin
                                         std::string_view place) {
   PageRows found;
   std::string out;
-  put_bytes(out, collect(rows, meta_rows(range, range.keyspace_id, place, kVersionedPageBytes), found));
+  put_bytes(out, collect_page_rows(rows, meta_rows_page_request(range, range.keyspace_id, place, kVersionedPageBytes),
+                                   found));
   if (rows.error()) return *rows.error();
   for (const auto& [key, value] : found) {
     put_bytes(out, key);
@@ -328,7 +331,7 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     while (!in.at_end()) {
       const std::string_view key = in.bytes();
       MergedRow both = merge_rows(merged[key], in.bytes());
-      if (!in.ok()) return unreadable(range, key);
+      if (!in.ok()) return unreadable_key_error(range, key);
       if (both.malformed) malformed.insert(key);
       if (both.changed) merged[key] = std::move(both.row);
     }

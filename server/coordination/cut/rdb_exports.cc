@@ -107,24 +107,27 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (const auto own = std::ranges::find(holders, all_.node_.identity.node);
         own != holders.end() && page_request_.survey && page_request_.place.empty() && tries == holders.size())
       std::iter_swap(own, holders.begin());
-    all_.cuts_.calls().ask(holders.front(), request(CutRequest::Kind::kPage, page_request_.encode()),
-                           while_running([this, tries, &holders](const Result<std::string>& answer) {
-                             if (auto page = answer ? KeyPage::decode(*answer) : std::nullopt) return add(*page);
-                             if (tries == 1) return fail_part(answer ? "a page is malformed" : answer.error().message);
-                             std::ranges::rotate(holders, holders.begin() + 1);
-                             read_page(tries - 1);
-                           }));
+    all_.cuts_.calls().send_request(holders.front(), request(CutRequest::Kind::kPage, page_request_.encode()),
+                                    while_running([this, tries, &holders](const Result<std::string>& answer) {
+                                      if (auto page = answer ? KeyPage::decode(*answer) : std::nullopt)
+                                        return add(*page);
+                                      if (tries == 1)
+                                        return fail_part(answer ? "a page is malformed" : answer.error().message);
+                                      std::ranges::rotate(holders, holders.begin() + 1);
+                                      read_page(tries - 1);
+                                    }));
   }
 
   void read_copies() {
     const auto copies = std::make_shared<std::vector<std::string>>();
     for (const NodeId holder : cut_.parts[part_].holders) {
-      all_.cuts_.calls().ask(holder, request(CutRequest::Kind::kRows, page_request_.place),
-                             while_running([this, copies](Result<std::string> rows) {
-                               if (!rows) return fail_part(rows.error().message);
-                               copies->push_back(std::move(*rows));
-                               if (copies->size() == cut_.parts[part_].holders.size()) merge(std::move(*copies));
-                             }));
+      all_.cuts_.calls().send_request(holder, request(CutRequest::Kind::kRows, page_request_.place),
+                                      while_running([this, copies](Result<std::string> rows) {
+                                        if (!rows) return fail_part(rows.error().message);
+                                        copies->push_back(std::move(*rows));
+                                        if (copies->size() == cut_.parts[part_].holders.size())
+                                          merge(std::move(*copies));
+                                      }));
     }
   }
 
@@ -190,7 +193,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     }
     end_mark_ = fmt::format("{:016x}{:016x}{:08x}", cut_.id, loop_.random(), loop_.random() >> 32);
     if (!framed()) unsent_ += "$EOF:" + end_mark_ + "\r\n";
-    const std::string head = survey_.head(*directory_, cut_.wall_ms, remarks);
+    const std::string head = survey_.rdb_file_header(*directory_, cut_.wall_ms, remarks);
     add_bytes(head);
     page_request_.survey = false;
     page_request_.checksum = rdb::checksum(head);

@@ -59,15 +59,16 @@ bool FeedPublisher::record_outcome(RangeId range, bool of_maintenance, std::stri
   return !failed;
 }
 
-feeds::Delivery FeedPublisher::delivery_of(RangeId range, FeedQueue& queue) {
+feeds::Delivery FeedPublisher::delivery_settings_of(RangeId range, FeedQueue& queue) {
   const Feed& feed = queue.feed();
-  queue.is_everywhere = queue.is_everywhere || is_everywhere(node_.directory, ranges_.find(range)->keyspace(), feed.id);
+  queue.is_everywhere =
+      queue.is_everywhere || all_ranges_use_feed(node_.directory, ranges_.find(range)->keyspace(), feed.id);
   return {feed.id, feed.keep_ms, queue.is_everywhere};
 }
 
 void FeedPublisher::publish(RangeId range, Done done) {
   FeedQueue* queue = queue_of(range);
-  const bool is_prepared = queue != nullptr && queue->prepare();
+  const bool is_prepared = queue != nullptr && queue->sync_stored_state();
   if (!is_prepared || !queue->feed().is_on())
     return loop_.run_later([=] { done(is_prepared ? std::nullopt : std::optional(kGatherEvents)); });
   queue->set_range_count(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
@@ -80,7 +81,7 @@ void FeedPublisher::publish(RangeId range, Done done) {
 
 void FeedPublisher::read_page(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done) {
   send_step(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
-            feeds::take_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
+            feeds::take_page_command_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
 }
 
 void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done) {
@@ -92,7 +93,7 @@ void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std
   }
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || queue->feed().id != turn.feed) return done(kGatherEvents);
-  const bool has_more = queue->took(turn, *page);
+  const bool has_more = queue->record_page_read(turn, *page);
   if (!page->rows.empty()) {
     FeedQueue::Turn rest = turn;
     rest.undeleted.clear();
@@ -105,7 +106,7 @@ void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std
 // NOLINTBEGIN(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer does not see that a std::function frees its target
 void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done) {
   FeedQueue& queue = *queue_of(range);
-  feeds::Delivery delivery = delivery_of(range, queue);
+  feeds::Delivery delivery = delivery_settings_of(range, queue);
   delivery.queue = turn.queue;
   const Feed& feed = queue.feed();
   const KeyspaceId keyspace = feed.keyspace;
@@ -164,7 +165,7 @@ void FeedPublisher::create_or_trim_stream(RangeId range, bool has_untold_ends, D
     const bool goes_on = has_untold_ends || queue == nullptr;
     return loop_.run_later([done, goes_on] { done(goes_on ? std::optional(kAfterFailedStep) : std::nullopt); });
   }
-  const feeds::Delivery delivery = delivery_of(range, *queue);
+  const feeds::Delivery delivery = delivery_settings_of(range, *queue);
   const Feed& feed = queue->feed();
   send_step(feeds::kTendCommand, feed.keyspace,
             {std::string(feeds::kTendCommand.name), std::string(feed.stream), delivery.encode(), ""},

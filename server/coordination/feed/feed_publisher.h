@@ -32,7 +32,7 @@ class FeedPublisher : DataPlanePart {
   void on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
   void append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
   void create_or_trim_stream(RangeId range, bool has_untold_ends, Done done);
-  feeds::Delivery delivery_of(RangeId range, FeedQueue& queue);
+  feeds::Delivery delivery_settings_of(RangeId range, FeedQueue& queue);
   bool record_outcome(RangeId range, bool of_maintenance, std::string_view reply);
   void send_step(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words, ReplyDone done);
 

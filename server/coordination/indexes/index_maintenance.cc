@@ -99,11 +99,11 @@ void IndexMaintenance::step(Name name) {
 // Counts a step of a pass, and returns the pause that follows it.
 Duration IndexMaintenance::pause_after_pass_step(Duration step_time) {
   const bool is_long = ++pass_steps_ > kStepsOfBriefPasses;
-  return has_served_others() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
+  return other_commands_ran_recently() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
 }
 
 // Whether other commands have run lately. The last step of a pass may have taken two evaluations itself.
-bool IndexMaintenance::has_served_others() {
+bool IndexMaintenance::other_commands_ran_recently() {
   const uint64_t evaluations = counters_.replica.evaluations.get();
   if (evaluations - std::exchange(evaluations_, evaluations) > 2) yields_until_ = loop_.now() + kYieldFor;
   return loop_.now() < yields_until_;
@@ -113,12 +113,14 @@ void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {
   auto done = decode_bulk<indexing::MaintenanceStep>(reply);
   const Replica* replica = ranges_.find(name.first);
   if (!done || replica == nullptr) return end_step(name, kAfterTrouble);
-  if (!done->keys.empty()) return publish(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
+  if (!done->keys.empty())
+    return publish_index_terms(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
   chores_.at(name).published.clear();
   continue_at(name, std::move(done->next));
 }
 
-void IndexMaintenance::publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next) {
+void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys,
+                                           std::string next) {
   std::vector<std::string_view> argv{indexing::kPublishTermsCommand.name};
   argv.insert(argv.end(), keys.begin(), keys.end());
   // If the step returns the same keys again, this node and the range disagree about the indexes. Pause, so as not to

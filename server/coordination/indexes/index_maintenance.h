@@ -47,9 +47,9 @@ class IndexMaintenance : DataPlanePart {
   void run_queued();
   void step(Name name);
   Duration pause_after_pass_step(Duration step_time);
-  bool has_served_others();
+  bool other_commands_ran_recently();
   void on_step_reply(Name name, std::string_view reply);
-  void publish(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
+  void publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
   void continue_at(Name name, std::string next, Duration pause = 0);
   void end_step(Name name, Duration pause);
 

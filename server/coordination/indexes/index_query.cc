@@ -48,16 +48,16 @@ void IndexQuery::start() {
     timeout_ = asker_.loop.run_after(ms * kMillisecond, [self = shared_from_this()] { self->end(kQueryTimedOut); });
   if (question.keys()) {
     way_ = "keys";
-    return ask_keys(*question.keys());
+    return query_candidate_keys(*question.keys());
   }
   if (plan_.by_terms && !question.by_scan()) terms_ = required_terms(question);
   std::ranges::reverse(terms_);
-  ask_next_term();
+  look_up_next_term();
 }
 
 // Looks up which ranges have documents with the next term. For a frequent term, all ranges are asked anyway.
-void IndexQuery::ask_next_term() {
-  if (terms_.empty()) return ask_ranges();
+void IndexQuery::look_up_next_term() {
+  if (terms_.empty()) return query_all_ranges();
   const uint32_t index = plan_.question->index().id;
   const std::string key = indexing::term_key(index, terms_.back()), id = std::to_string(index);
   terms_.pop_back();
@@ -68,15 +68,15 @@ void IndexQuery::ask_next_term() {
   asker_.router.ask(call, [self = shared_from_this()](std::string_view reply) {
     if (reply.starts_with('-'))
       return self->asker_.loop.run_later([self, error = std::string(reply)] { self->end(error); });
-    if (take_head(reply).type != '*') return self->ask_next_term();
+    if (take_head(reply).type != '*') return self->look_up_next_term();
     std::vector<std::string> keys;
     for (ReplyHead head = take_head(reply); head.type == '$'; head = take_head(reply)) keys.emplace_back(head.text);
     self->way_ = "term";
-    self->ask_keys(std::move(keys));
+    self->query_candidate_keys(std::move(keys));
   });
 }
 
-void IndexQuery::ask_keys(std::vector<std::string> keys) {
+void IndexQuery::query_candidate_keys(std::vector<std::string> keys) {
   std::vector<std::pair<uint16_t, std::string>> placed;
   placed.reserve(keys.size());
   for (std::string& key : keys) placed.emplace_back(sharding::key_slot(key), std::move(key));
@@ -84,11 +84,12 @@ void IndexQuery::ask_keys(std::vector<std::string> keys) {
   std::vector<uint16_t> slots(placed.size());
   for (size_t i = 0; i < placed.size(); ++i) std::tie(slots[i], keys[i]) = std::move(placed[i]);
   const Keys sorted = std::make_shared<const std::vector<std::string>>(std::move(keys));
-  ask(indexing::kQueryKeysCommand, [this, sorted, slots = std::move(slots)](const sharding::RangeMap::Span& span) {
-    const auto first_from = [&](uint32_t slot) { return std::ranges::lower_bound(slots, slot) - slots.begin(); };
-    return page(sorted, static_cast<size_t>(first_from(span.first_slot)),
-                static_cast<size_t>(first_from(span.last_slot + 1)));
-  });
+  broadcast_query(
+      indexing::kQueryKeysCommand, [this, sorted, slots = std::move(slots)](const sharding::RangeMap::Span& span) {
+        const auto first_from = [&](uint32_t slot) { return std::ranges::lower_bound(slots, slot) - slots.begin(); };
+        return page_request(sorted, static_cast<size_t>(first_from(span.first_slot)),
+                            static_cast<size_t>(first_from(span.last_slot + 1)));
+      });
 }
 
 const CommandSpec& IndexQuery::page_command() const {
@@ -96,25 +97,26 @@ const CommandSpec& IndexQuery::page_command() const {
   return pass_ == Pass::kRanks ? indexing::kQueryRanksCommand : indexing::kQueryPageCommand;
 }
 
-void IndexQuery::ask_ranges() {
+void IndexQuery::query_all_ranges() {
   const bool ranks = plan_.may_rank_first && plan_.question->skips_content() && rankings_++ < kRankingsMax;
   pass_ = ranks ? Pass::kRanks : Pass::kOnly;
-  ask(page_command(), [this](const sharding::RangeMap::Span& span) {
-    return page_of_span(span, [this](const std::string& from, const std::string& to) { return page(from, to); });
+  broadcast_query(page_command(), [this](const sharding::RangeMap::Span& span) {
+    return first_page_request_of(
+        span, [this](const std::string& from, const std::string& to) { return page_request(from, to); });
   });
 }
 
-void IndexQuery::ask(const CommandSpec& spec,
-                     std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
+void IndexQuery::broadcast_query(const CommandSpec& spec,
+                                 std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
   RangeBroadcast all = broadcast_for(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
     error.empty() ? self->make_reply() : self->end(error);
   };
-  ask_all(asker_.loop, asker_.ranges, asker_.router, std::move(all));
+  broadcast_to_ranges(asker_.loop, asker_.ranges, asker_.router, std::move(all));
 }
 
-RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string& to) {
+RangeBroadcast::Part IndexQuery::page_request(const std::string& from, const std::string& to) {
   if (from >= to) return {};
   return {&page_command(),
           {plan_.encoded, maker_->hint(), from, to},
@@ -124,11 +126,11 @@ RangeBroadcast::Part IndexQuery::page(const std::string& from, const std::string
             uint64_t keys = 0;
             std::string error = add_page(reply, next, keys);
             if (error.empty() && next <= from) error = kUnreadableIndexPage;
-            return error.empty() ? page(next, to) : RangeBroadcast::Part{.error = std::move(error)};
+            return error.empty() ? page_request(next, to) : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 
-RangeBroadcast::Part IndexQuery::page(const Keys& keys, size_t first, size_t end) {
+RangeBroadcast::Part IndexQuery::page_request(const Keys& keys, size_t first, size_t end) {
   if (first >= end) return {};
   std::vector<std::string> arguments{plan_.encoded, maker_->hint()};
   std::copy_n(keys->begin() + static_cast<ptrdiff_t>(first), std::min(end - first, kKeysOfQueryPage),
@@ -139,7 +141,8 @@ RangeBroadcast::Part IndexQuery::page(const Keys& keys, size_t first, size_t end
             uint64_t done = 0;
             std::string error = add_page(reply, next, done);
             if (error.empty() && done == 0) error = kUnreadableIndexPage;
-            return error.empty() ? page(keys, first + done, end) : RangeBroadcast::Part{.error = std::move(error)};
+            return error.empty() ? page_request(keys, first + done, end)
+                                 : RangeBroadcast::Part{.error = std::move(error)};
           }};
 }
 
@@ -166,7 +169,7 @@ void IndexQuery::ask_ranked_keys() {
   pass_ = Pass::kRankedRows;
   const auto keys = std::make_shared<std::vector<std::string>>();
   asker_.loop.run_long_command([self = shared_from_this(), keys] { *keys = self->maker_->end_ranks(); },
-                               [self = shared_from_this(), keys] { self->ask_keys(std::move(*keys)); });
+                               [self = shared_from_this(), keys] { self->query_candidate_keys(std::move(*keys)); });
 }
 
 void IndexQuery::make_reply() {
@@ -174,7 +177,7 @@ void IndexQuery::make_reply() {
   if (pass_ == Pass::kRanks) return ask_ranked_keys();
   if (pass_ == Pass::kRankedRows && !maker_->has_ranked_rows()) {
     maker_ = plan_.question->reply_maker();
-    return ask_ranges();
+    return query_all_ranges();
   }
   if (plan_.hand_over) {
     if (timeout_ != 0) asker_.loop.cancel(std::exchange(timeout_, 0));

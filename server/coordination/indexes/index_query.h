@@ -40,13 +40,14 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   };
   using Keys = std::shared_ptr<const std::vector<std::string>>;  // The keys are sorted by slot.
 
-  void ask_next_term();
-  void ask_keys(std::vector<std::string> keys);
-  void ask_ranges();
+  void look_up_next_term();
+  void query_candidate_keys(std::vector<std::string> keys);
+  void query_all_ranges();
   const CommandSpec& page_command() const;
-  void ask(const CommandSpec& spec, std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
-  RangeBroadcast::Part page(const std::string& from, const std::string& to);
-  RangeBroadcast::Part page(const Keys& keys, size_t first, size_t end);
+  void broadcast_query(const CommandSpec& spec,
+                       std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
+  RangeBroadcast::Part page_request(const std::string& from, const std::string& to);
+  RangeBroadcast::Part page_request(const Keys& keys, size_t first, size_t end);
   // Adds one page to the result. Returns an error reply, or nothing.
   std::string add_page(std::string_view reply, std::string& next, uint64_t& keys);
   void ask_ranked_keys();

@@ -27,8 +27,9 @@ struct StatusChain {
 
 }  // namespace
 
-RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
-                                  const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page) {
+RangeBroadcast::Part first_page_request_of(
+    const sharding::RangeMap::Span& span,
+    const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page) {
   return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
 }
 
@@ -41,15 +42,16 @@ RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call) {
 void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
                       IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index.id),
-                          counts ? indexing::counting_word(index) : ""};
+                          counts ? indexing::count_documents_argument(index) : ""};
   RangeBroadcast all = broadcast_for(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
-    return page_of_span(span, [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
+    return first_page_request_of(span,
+                                 [&](const std::string& from, const std::string& to) { return chain.part(from, to); });
   };
   all.done = [chain, done = std::move(done)](const std::vector<std::string>& /*replies*/, std::string_view error) {
     done(*chain.all, error);
   };
-  ask_all(asker.loop, asker.ranges, asker.router, std::move(all));
+  broadcast_to_ranges(asker.loop, asker.ranges, asker.router, std::move(all));
 }
 
 }  // namespace cairn::server

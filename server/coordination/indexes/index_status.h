@@ -24,8 +24,9 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, const se
 
 // Returns the first of the paged requests that go through the slots of one range. `page` builds the request for the
 // rows between two positions.
-RangeBroadcast::Part page_of_span(const sharding::RangeMap::Span& span,
-                                  const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
+RangeBroadcast::Part first_page_request_of(
+    const sharding::RangeMap::Span& span,
+    const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
 RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call);
 
 }  // namespace cairn::server

@@ -24,9 +24,9 @@ namespace cairn::server {
 namespace {
 constexpr Duration kLabelsAskedFor = 10 * kSecond;
 
-bool is_named(const IndexRecord::Index& index) { return !index.definition.of_labels(); }
+bool is_user_defined_index(const IndexRecord::Index& index) { return !index.definition.of_labels(); }
 
-bool finds_by_terms(const IndexRecord::Index& index) {
+bool can_route_by_terms(const IndexRecord::Index& index) {
   return index.definition.scope != search::Scope::kLocal && index.percent == IndexRecord::kBuilt;
 }
 
@@ -60,7 +60,8 @@ void ask_system_range(SystemRowStore& shared, const Loop& loop, const Request& r
     if (request.kind != Request::Kind::kDropIndex || outcome_of(reply) != Outcome::kUnknown || loop.now() >= deadline)
       return done(reply);
     const auto settle = [&shared, done, doubt = std::string(reply)](std::string_view second) {
-      second.starts_with(kNoSuchThing) ? shared.spread(done) : done(second.starts_with('-') ? doubt : second);
+      second.starts_with(kNoSuchThing) ? shared.await_visible_on_all_nodes(done)
+                                       : done(second.starts_with('-') ? doubt : second);
     };
     loop.run_later(
         [&shared, &loop, request, deadline, settle] { ask_system_range(shared, loop, request, deadline, settle); });
@@ -99,7 +100,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   const std::string_view named = acl::index_named_by(name, call.argv);
   const Index* index = named.empty() ? nullptr : record_of(call.place).find_by_name_or_alias(named);
   if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
-    return system_rows_.learn_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
+    return system_rows_.refresh_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
       reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
     });
@@ -107,7 +108,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   if (name == "FT._LIST") return list(call);
   if (index == nullptr) return refuse(call, acl::unknown_index_error(name, named));
   if (name.starts_with("FT.DROP")) return drop(call, *index);
-  if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return change(call, *index);
+  if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return alter_index(call, *index);
   if (name == "FT.CURSOR") return use_cursor(call, *index);
   if (name == "FT.INFO") return answer_info(call, *index);
   if (!index->failure.empty())
@@ -121,30 +122,31 @@ void SearchCommandRunner::create(const CommandCall& call) {
   Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return refuse(call, index.error().message);
-  if (const Result<void> fits = fit_to_level(*index, node_.level()); !fits) return refuse(call, fits.error().message);
+  if (const Result<void> fits = drop_options_above_level(*index, node_.level()); !fits)
+    return refuse(call, fits.error().message);
   if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
-  request({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
-          reply_callback(call), index->scope == search::Scope::kGlobal);
+  submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
+                      reply_callback(call), index->scope == search::Scope::kGlobal);
 }
 
 void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
   const bool older = call.spec->name == "FT.DROP", has_option = call.argv.size() > 2 && !call.argv[2].empty();
   const bool is_known = !has_option || equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD");
   if (!is_known || call.argv.size() > 3)
-    return refuse(call, "ERR unknown argument " + cited(call.argv[is_known ? 3 : 2]));
+    return refuse(call, "ERR unknown argument " + quote_for_error(call.argv[is_known ? 3 : 2]));
   const bool deletes = has_option != older;
   const Request dropped{
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.lasting_id()};
-  if (!deletes) return request(dropped, reply_callback(call));
+  if (!deletes) return submit_index_change(dropped, reply_callback(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
   auto question = search::SearchRequest::parse(index.definition, words);
   if (!question) return refuse(call, question.error().message);
-  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, words)};
+  IndexQuery::Plan plan{std::move(*question), indexing::encode_search_request(index.definition, words)};
   plan.deletes = true;
   std::make_shared<IndexQuery>(asker_, call, std::move(plan),
                                [this, dropped, deliver = reply_callback(call)](auto reply) {
                                  if (reply.starts_with('-')) return deliver(reply);
-                                 request(dropped, [deliver](std::string_view second) {
+                                 submit_index_change(dropped, [deliver](std::string_view second) {
                                    // It is fine if another client has dropped the index first. After any other error,
                                    // the index remains but its documents are deleted.
                                    const bool failed = outcome_of(second) != Outcome::kDone;
@@ -155,13 +157,14 @@ void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
 }
 
 // The leader of the system range applies the change to the latest definition, so no concurrent change is lost.
-void SearchCommandRunner::change(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::alter_index(const CommandCall& call, const Index& index) {
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = call.spec->name;
-  const Request wanted = index_change(call.place.keyspace, words);
+  const Request wanted = make_index_change_request(call.place.keyspace, words);
   if (wanted.text.size() > kIndexRecordBytesMax)
     return refuse(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
-  request(wanted, reply_callback(call), words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
+  submit_index_change(wanted, reply_callback(call),
+                      words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
 }
 
 void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index) {
@@ -184,8 +187,8 @@ void SearchCommandRunner::list(const CommandCall& call) {
   const std::vector<Index>& all = record_of(call.place).indexes;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
-  reply.set(static_cast<size_t>(std::ranges::count_if(all, is_named)));
-  for (const Index& index : all | std::views::filter(is_named)) reply.bulk(index.definition.name);
+  reply.set(static_cast<size_t>(std::ranges::count_if(all, is_user_defined_index)));
+  for (const Index& index : all | std::views::filter(is_user_defined_index)) reply.bulk(index.definition.name);
   answer(call, std::move(bytes));
 }
 
@@ -204,7 +207,7 @@ void SearchCommandRunner::answer_info(const CommandCall& call, const Index& inde
     if (!error.empty()) return deliver(error);
     // A global index counts as built when this node uses its terms.
     const bool built = all.slots_built == sharding::kSlots &&
-                       (index.definition.scope == search::Scope::kLocal || finds_by_terms(index));
+                       (index.definition.scope == search::Scope::kLocal || can_route_by_terms(index));
     constexpr double kNearlyBuilt = 0.99;
     const double share = built ? 1 : std::min(static_cast<double>(all.slots_passed) / sharding::kSlots, kNearlyBuilt);
     search::IndexFigures figures = known;
@@ -228,7 +231,7 @@ void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
   std::string text = question.explain(), bytes;
   if (question.keys()) {
     text += "It asks the ranges of its keys.\n";
-  } else if (finds_by_terms(index) && !question.by_scan() && !required_terms(question).empty()) {
+  } else if (can_route_by_terms(index) && !question.by_scan() && !required_terms(question).empty()) {
     text += "It asks the range of a term, and then those of its documents.\n";
   } else {
     text += fmt::format("It asks all {} ranges.\n", ranges);
@@ -250,8 +253,8 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
   if (!words) return refuse(call, words.error().message);
   auto question = search::SearchRequest::parse(index.definition, *words);
   if (!question) return refuse(call, question.error().message);
-  IndexQuery::Plan plan{std::move(*question), indexing::encode_question(index.definition, *words),
-                        finds_by_terms(index), call.spec->name == "FT.PROFILE"};
+  IndexQuery::Plan plan{std::move(*question), indexing::encode_search_request(index.definition, *words),
+                        can_route_by_terms(index), call.spec->name == "FT.PROFILE"};
   if (plan.question->with_scores() && node_.level() < kKnnScoresLevel)
     return refuse(call, needs_level("WITHSCORES", kKnnScoresLevel));
   if (plan.question->cursor()) {
@@ -269,12 +272,12 @@ void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
 }
 
 bool SearchCommandRunner::has_client_indexes(KeyspaceId keyspace) const {
-  return std::ranges::any_of(node_.directory.indexes(keyspace).record.indexes, is_named);
+  return std::ranges::any_of(node_.directory.indexes(keyspace).record.indexes, is_user_defined_index);
 }
 
 void SearchCommandRunner::drop_client_indexes(KeyspaceId keyspace, ReplyDone done) {
-  request({.kind = Request::Kind::kDropIndex, .slot = keyspace.value},
-          [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
+  submit_index_change({.kind = Request::Kind::kDropIndex, .slot = keyspace.value},
+                      [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
 }
 
 // A keyspace with numbered databases gets no label index, because an index would prevent SWAPDB.
@@ -283,13 +286,14 @@ void SearchCommandRunner::request_label_index(KeyspaceId keyspace) {
     return;
   if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
   loop_.run_after(kLabelsAskedFor, [this, keyspace] { labels_asked_.erase(keyspace); });
-  request({.kind = Request::Kind::kCreateIndex, .slot = keyspace.value, .text = search::Definition().encode()},
-          [](std::string_view /*reply*/) {});
+  submit_index_change(
+      {.kind = Request::Kind::kCreateIndex, .slot = keyspace.value, .text = search::Definition().encode()},
+      [](std::string_view /*reply*/) {});
 }
 
 // With numbered databases, the reply always waits until the ranges know the change, because they decide whether SWAPDB
 // is allowed.
-void SearchCommandRunner::request(const Request& request, ReplyDone done, bool awaits_ranges) {
+void SearchCommandRunner::submit_index_change(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
   ask_system_range(system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,

@@ -34,14 +34,14 @@ class SearchCommandRunner : DataPlanePart {
   const IndexRecord& record_of(KeyPlace place) const;
   void create(const CommandCall& call);
   void drop(const CommandCall& call, const Index& index);
-  void change(const CommandCall& call, const Index& index);
+  void alter_index(const CommandCall& call, const Index& index);
   void use_cursor(const CommandCall& call, const Index& index);
   void list(const CommandCall& call);
   void answer_info(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void query(const CommandCall& call, const Index& index);
   // Sends a request to the leader of the system range. `done` gets a reply for the client.
-  void request(const Request& request, ReplyDone done, bool awaits_ranges = false);
+  void submit_index_change(const Request& request, ReplyDone done, bool awaits_ranges = false);
   ReplyDone reply_callback(const CommandCall& call);
   void answer(const CommandCall& call, std::string reply);
   void refuse(const CommandCall& call, std::string_view error);

@@ -46,18 +46,18 @@ void ClusterPubSub::tell_before_reply(NodeId node, const Notice& notice) {
   tell(node, notice);
 }
 
-void ClusterPubSub::before_reply(NodeId node) {
+void ClusterPubSub::flush_notices_before_reply(NodeId node) {
   const auto peer = peers_.find(node);
   if (peer != peers_.end() && peer->second.precede_replies) flush(node, peer->second);
 }
 
-uint64_t ClusterPubSub::queued_for(NodeId node) const {
+uint64_t ClusterPubSub::bytes_queued_for(NodeId node) const {
   const NodeId hop = relay_.hop_for_notices(node);
   return hop.value == 0 ? 0 : sender_.queued(hop, Channel::kData);
 }
 
 bool ClusterPubSub::congested() const {
-  return std::ranges::any_of(peers_, [&](const auto& peer) { return queued_for(peer.first) > kCongestedFrom; });
+  return std::ranges::any_of(peers_, [&](const auto& peer) { return bytes_queued_for(peer.first) > kCongestedFrom; });
 }
 
 // A frame that cannot be sent still uses up a sequence number, so that the receiver notices the loss.
@@ -70,7 +70,7 @@ void ClusterPubSub::flush(NodeId node, Peer& peer) {
   peer.sent_at = loop_.now();
   peer.precede_replies = false;
   const NodeId hop = relay_.hop_for_notices(node);
-  if (hop.value != 0 && queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
+  if (hop.value != 0 && bytes_queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
 }
 
 void ClusterPubSub::end_turn() {
@@ -104,7 +104,7 @@ void ClusterPubSub::tick(Instant now) {
   seen_before_ = std::exchange(seen_, {});
 }
 
-void ClusterPubSub::met(NodeId node) {
+void ClusterPubSub::on_peer_connected(NodeId node) {
   if (!peers_.empty() || audience_->any(Topic::kChannel) || audience_->any(Topic::kPattern) ||
       audience_->any(Topic::kShardChannel) || audience_->any(Topic::kChanges) || audience_->any(Topic::kCommands)) {
     send_subscriptions(node);
@@ -159,7 +159,7 @@ void ClusterPubSub::on_notice(NodeId from, Notice notice) {
       return system_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
         if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
       });
-    case Notice::Kind::kConfirmed: return confirmed(notice.number, from, std::move(notice.data));
+    case Notice::Kind::kConfirmed: return on_confirmation(notice.number, from, std::move(notice.data));
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // The sender has validated the script.
     case Notice::Kind::kChanged: return on_key_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
@@ -184,7 +184,7 @@ std::set<NodeId> ClusterPubSub::nodes_within_reach() const {
   return nodes;
 }
 
-void ClusterPubSub::when_heard(Task done) {
+void ClusterPubSub::await_peer_acks(Task done) {
   ask_to_confirm(nodes_within_reach(), {}, kConfirmLimit,
                  [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
@@ -231,10 +231,10 @@ void ClusterPubSub::ask_to_confirm(std::set<NodeId> nodes, Notice request, Durat
     if (Peer& peer = peers_[node]; !peer.pending.empty()) flush(node, peer);
   }
   confirmations_[request.number] = {std::move(nodes), std::move(done)};
-  loop_.run_after(limit, [this, number = request.number] { confirmed(number, {}); });
+  loop_.run_after(limit, [this, number = request.number] { on_confirmation(number, {}); });
 }
 
-void ClusterPubSub::confirmed(uint64_t number, NodeId by, std::string answer) {
+void ClusterPubSub::on_confirmation(uint64_t number, NodeId by, std::string answer) {
   const auto found = confirmations_.find(number);
   if (found == confirmations_.end()) return;
   if (found->second.missing.erase(by) != 0) found->second.answers[by] = std::move(answer);

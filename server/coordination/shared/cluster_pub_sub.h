@@ -34,8 +34,8 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   const SubscriberCounts& audience() const override { return *audience_; }
   void listen(Topic topic, std::string_view name, uint64_t listeners) override;
   void tell(NodeId node, const Notice& notice) override;
-  void before_reply(NodeId node) override;
-  void when_heard(Task done) override;
+  void flush_notices_before_reply(NodeId node) override;
+  void await_peer_acks(Task done) override;
   void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
   void count_keys(std::function<void(KeyCounts)> done) override;
   KeyCounts count_keys_here() const override;
@@ -52,7 +52,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   bool congested() const;  // Whether some node takes messages more slowly than they come.
 
   void on_frame(const PeerIdentity& from, std::string_view frame);
-  void met(NodeId node);  // The node is reachable again or has restarted.
+  void on_peer_connected(NodeId node);  // The node is reachable again or has restarted.
   void tick(Instant now);
   // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
   // iteration of the event loop. It may give work to local replicas.
@@ -93,18 +93,18 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   // cluster_pub_sub.cc
   void flush(NodeId node, Peer& peer);
-  uint64_t queued_for(NodeId node) const;
+  uint64_t bytes_queued_for(NodeId node) const;
   void send_subscriptions(NodeId node);
   void on_notice(NodeId from, Notice notice);
   void on_subscription(NodeId from, const Notice& notice);
   std::set<NodeId> nodes_within_reach() const;
   void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
   std::string answer_to(const Notice& request);
-  void confirmed(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
+  void on_confirmation(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
 
   // cluster_pub_sub_delivery.cc
   void send_message(RangeId range, Notice message);
-  void send_change(NodeId client_node, Notices notices);
+  void send_key_invalidations(NodeId client_node, Notices notices);
   void tell_before_reply(NodeId node, const Notice& notice);
   void on_key_change(NodeId from, Notice notice);
   void deliver(Notice notice);

@@ -71,7 +71,7 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
       default: changes.push_back(std::move(notice));
     }
   }
-  if (!changes.empty()) send_change(client_node, std::move(changes));
+  if (!changes.empty()) send_key_invalidations(client_node, std::move(changes));
 }
 
 void ClusterPubSub::send_message(RangeId range, Notice message) {
@@ -114,7 +114,7 @@ void ClusterPubSub::send_to_home_ranges() {
 }
 
 // The notices are those of one atomic write. Only the writer's node can tell which of its connections `sender` is.
-void ClusterPubSub::send_change(NodeId client_node, Notices notices) {
+void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) {
   const auto& tracked = audience_->names(Topic::kChanges);
   if (tracked.empty()) return;
   const auto& [keys, all] = distinct_keys(notices);

@@ -80,7 +80,7 @@ void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent
   shared_.change(ClusterWideValues::Name::kUsers, change, std::move(done));
 }
 
-bool ClusterUserStore::renew() {
+bool ClusterUserStore::try_renew_lease() {
   if (shared_.currency() != ClusterWideValues::Currency::kCurrent) return false;
   if (behind_) shared_.follow_directory();
   current_at_ = loop_.now();
@@ -91,7 +91,7 @@ bool ClusterUserStore::renew() {
 
 UserStore::Standing ClusterUserStore::standing() {
   if (CAIRN_PLANTED("users-without-lease")) return Standing::kCurrent;
-  if (renew()) {
+  if (try_renew_lease()) {
     used_at_ = current_at_;
   } else {
     used_at_ = loop_.now();
@@ -108,7 +108,7 @@ void ClusterUserStore::tick() {
   ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
   if (!ticking_) return;
   loop_.run_after(kLeaseTick, [this] { tick(); });
-  if (renew() || stale_) return;
+  if (try_renew_lease() || stale_) return;
   unanswered_ += kLeaseTick;
   stale_ = unanswered_ >= (knows_directory_ ? kStaleAfter : node_.options.wait_for_leader);
   if (stale_) hub_.resume_postponed();

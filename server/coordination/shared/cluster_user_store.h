@@ -25,7 +25,8 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
  private:
   void follow_directory();
   void repair_database_rules();
-  bool renew();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is current.
+  bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
+                           // current.
   void tick();
   bool outdated() const;
 

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-uint64_t ImportFenceUpdater::import_for(const Replica& replica) const {
+uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   const uint64_t import = node_.directory.import_of(replica.keyspace());
   if (const auto rumor = rumored_.find(replica.keyspace()); rumor != rumored_.end() && !has_applied(rumor->second))
     return kUnconfirmedImport;
@@ -25,7 +25,7 @@ bool ImportFenceUpdater::has_applied(LogIndex system_index) const {
 }
 
 void ImportFenceUpdater::update(Replica& replica) const {
-  replica.set_retention({replica.retention().ms, import_for(replica), replica.retention().cache});
+  replica.set_retention({replica.retention().ms, accepted_import_id(replica), replica.retention().cache});
 }
 
 void ImportFenceUpdater::update_replicas(KeyspaceId keyspace) {
@@ -34,7 +34,7 @@ void ImportFenceUpdater::update_replicas(KeyspaceId keyspace) {
   }
 }
 
-void ImportFenceUpdater::heard_of_fence(Replica& replica, LogIndex system_index) {
+void ImportFenceUpdater::on_fence_seen_in_log(Replica& replica, LogIndex system_index) {
   if (has_applied(system_index) || rumored_[replica.keyspace()] >= system_index) return update(replica);
   rumored_[replica.keyspace()] = system_index;
   update_replicas(replica.keyspace());
@@ -47,7 +47,7 @@ void ImportFenceUpdater::tick() {
   });
 }
 
-void ImportFenceUpdater::confirm_leaders() {
+void ImportFenceUpdater::confirm_import_for_leaders() {
   if (asking_) return;
   std::map<RangeId, Term> leaders;
   for (const auto& [range, replica] : ranges_.all()) {
@@ -56,7 +56,7 @@ void ImportFenceUpdater::confirm_leaders() {
   }
   if (leaders.empty()) return;
   asking_ = true;
-  shared_.learn_keyspaces([this, leaders = std::move(leaders)](std::string_view reply) {
+  shared_.refresh_keyspaces([this, leaders = std::move(leaders)](std::string_view reply) {
     asking_ = false;
     if (reply.starts_with('-')) return;
     for (const auto& [range, term] : leaders) {

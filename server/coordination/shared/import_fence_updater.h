@@ -20,12 +20,12 @@ class ImportFenceUpdater : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), shared_(shared) {}
 
   // The number of the data import whose writes the replica accepts. See RowView::import.
-  uint64_t import_for(const Replica& replica) const;
+  uint64_t accepted_import_id(const Replica& replica) const;
   // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
-  void confirm_leaders();
+  void confirm_import_for_leaders();
   // The replica's log shows that an import had locked its keyspace as of this index of the system range. If this node
   // lags behind that index, its replicas of the keyspace refuse writes until tick() finds that it has caught up.
-  void heard_of_fence(Replica& replica, LogIndex system_index);
+  void on_fence_seen_in_log(Replica& replica, LogIndex system_index);
   void tick();
   void forget(RangeId range) { confirmed_.erase(range); }
 

@@ -32,7 +32,7 @@ class KeyCounter {
   };
 
   bool has_counted(RangeId range, uint64_t generation) const;
-  void drop_inherited();
+  void drop_counts_inherited_from_split();
 
   const Loop& loop_;
   const NodeState& node_;

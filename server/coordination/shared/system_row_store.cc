@@ -121,7 +121,7 @@ void SystemRowStore::renew_lease() {
   });
 }
 
-void SystemRowStore::learn_keyspaces(ReplyDone done) {
+void SystemRowStore::refresh_keyspaces(ReplyDone done) {
   learners_.push_back(std::move(done));
   if (!std::exchange(learning_, true)) loop_.run_later([this] { catch_up_for_waiters(); });
 }
@@ -168,12 +168,12 @@ void SystemRowStore::try_change(Name name, Change change, ReplyDone done, int co
     const std::string_view present = value(name);
     const Result<std::string> next = change(present);
     if (!next) return done(error_reply(next.error().message));
-    if (*next == present) return spread(done);
+    if (*next == present) return await_visible_on_all_nodes(done);
     const std::string key(1, static_cast<char>(name)), expected = std::to_string(hash64(present));
     const std::string_view argv[] = {kSwapRowCommand.name, key, expected, *next};
     range_router_.ask({&kSwapRowCommand, argv, {}, 2, {}}, kSystemRange, [=, this](std::string_view reply) {
       if (reply.starts_with('-')) return done(reply);
-      if (reply.starts_with('+')) return spread(done);
+      if (reply.starts_with('+')) return await_visible_on_all_nodes(done);
       if (conflicts == kConflictsMax)
         return done("-BUSY too many clients change this at once; nothing was changed\r\n");
       loop_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
@@ -185,14 +185,15 @@ void SystemRowStore::request(const Request& request, ReplyDone done) {
   const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
                          done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
-    if (everywhere) return spread([done, granted = std::string(reply)](std::string_view) { done(granted); });
+    if (everywhere)
+      return await_visible_on_all_nodes([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
   range_router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
 }
 
 // After a committed change, calls `done` once no node can still use the old values.
-void SystemRowStore::spread(ReplyDone done) {
+void SystemRowStore::await_visible_on_all_nodes(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };
     if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));

@@ -25,7 +25,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void change(Name name, Change change, ReplyDone done) override {
     try_change(name, std::move(change), std::move(done), 0);
   }
-  void learn_keyspaces(ReplyDone done) override;
+  void refresh_keyspaces(ReplyDone done) override;
   void fill_vacancy(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end(); }
@@ -41,7 +41,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   // this node has applied the change.
   void request(const Request& request, ReplyDone done);
   // `done` runs when all nodes have what the system range has committed so far, or have been silent for a second.
-  void spread(ReplyDone done);
+  void await_visible_on_all_nodes(ReplyDone done);
 
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.

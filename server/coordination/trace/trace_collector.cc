@@ -54,7 +54,7 @@ void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::fu
   }
   loop_.traces().add(trace, {}, {TraceStepKind::kAnswered});
   open->second = {open->second.session, std::move(reply), proto, std::move(done), loop_.now()};
-  loop_.stopped() ? answer(trace) : loop_.run_later([this, trace] { ask(trace); });
+  loop_.stopped() ? answer(trace) : loop_.run_later([this, trace] { request_trace_parts(trace); });
 }
 
 std::set<NodeId> TraceCollector::nodes_to_ask(const Open& open) const {
@@ -63,7 +63,7 @@ std::set<NodeId> TraceCollector::nodes_to_ask(const Open& open) const {
   return nodes;
 }
 
-void TraceCollector::ask(TraceId trace) {
+void TraceCollector::request_trace_parts(TraceId trace) {
   const auto open = open_.find(trace);
   if (open == open_.end()) return;
   open->second.parts[node_.identity.node] = {host_.own_part(trace)};
@@ -81,10 +81,10 @@ void TraceCollector::on_reports(TraceId trace, Instant asked_at, RangeReport fou
   }
   open.silent.insert(found.unreachable.begin(), found.unreachable.end());
   if (std::ranges::any_of(nodes_to_ask(open), [&](NodeId node) { return !open.parts.contains(node); }))
-    return loop_.run_later([this, trace] { ask(trace); });
+    return loop_.run_later([this, trace] { request_trace_parts(trace); });
   const bool is_late = ++open.rounds >= kTraceRoundsMin && loop_.now() >= open.answered_at + kSettleMax;
-  if (is_late || is_settled(open.parts)) return answer(trace);
-  loop_.run_after(kAskForStepsAgainAfter, [this, trace] { ask(trace); });
+  if (is_late || is_trace_complete(open.parts)) return answer(trace);
+  loop_.run_after(kAskForStepsAgainAfter, [this, trace] { request_trace_parts(trace); });
 }
 
 void TraceCollector::answer(TraceId trace) {

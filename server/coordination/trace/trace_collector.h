@@ -43,7 +43,7 @@ class TraceCollector final : public Tracer, DataPlanePart {
     TraceParts parts = {};
     std::set<NodeId> silent = {};  // These nodes have not answered, and are not asked again.
   };
-  void ask(TraceId trace);
+  void request_trace_parts(TraceId trace);
   void on_reports(TraceId trace, Instant asked_at, RangeReport found);
   std::set<NodeId> nodes_to_ask(const Open& open) const;
   void answer(TraceId trace);

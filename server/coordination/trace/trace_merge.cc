@@ -74,7 +74,7 @@ std::set<NodeId> nodes_named_in(const TraceParts& parts) {
   return nodes;
 }
 
-bool is_settled(const TraceParts& parts) {
+bool is_trace_complete(const TraceParts& parts) {
   const auto is_whole = [&](const MessageEnds::value_type& message) {
     const auto& [sender, receiver, id] = message.first;
     const auto& [sending, arrival] = message.second;

@@ -26,7 +26,7 @@ struct MergedStep {
 
 std::set<NodeId> nodes_named_in(const TraceParts& parts);  // Returns the nodes at the other end of their messages.
 // Whether no node expects further steps, and every message between the nodes of `parts` has both of its ends.
-bool is_settled(const TraceParts& parts);
+bool is_trace_complete(const TraceParts& parts);
 
 // The clocks of the nodes have nothing in common. But a message arrives after it was sent, which bounds the offset
 // between two clocks from both sides. The middle between the bounds is taken.

@@ -16,12 +16,12 @@ constexpr Duration kForgetAfter = 10 * kMillisecond;
 
 void IntentResolver::commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
                             const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
-  if (CAIRN_PLANTED("decision-dropped-early")) forget(sender, id, anchor);
-  tell_ranges(
-      std::make_shared<Commit>(sender, id, anchor, resolution(true, writer), others, ranges_at_once, std::move(done)));
+  if (CAIRN_PLANTED("decision-dropped-early")) schedule_decision_cleanup(sender, id, anchor);
+  send_commit_to_ranges(std::make_shared<Commit>(sender, id, anchor, encode_resolution(true, writer), others,
+                                                 ranges_at_once, std::move(done)));
 }
 
-void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
+void IntentResolver::send_commit_to_ranges(const std::shared_ptr<Commit>& commit) {
   std::vector<std::string>& untold = commit->untold;
   const auto end = untold.begin() + static_cast<ptrdiff_t>(std::min(untold.size(), commit->ranges_at_once));
   const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
@@ -31,13 +31,14 @@ void IntentResolver::tell_ranges(const std::shared_ptr<Commit>& commit) {
     CAIRN_ASSERT(commit->unanswered > 0);
     commit->all_followed = commit->all_followed && all;
     if (--commit->unanswered > 0 || !commit->untold.empty()) return;
-    if (commit->all_followed) forget(commit->sender, commit->id, commit->anchor);
+    if (commit->all_followed) schedule_decision_cleanup(commit->sender, commit->id, commit->anchor);
     if (commit->done) commit->done();
   });
-  if (!untold.empty()) run_next_slice(loop_, [this, commit] { tell_ranges(commit); });
+  if (!untold.empty()) run_next_slice(loop_, [this, commit] { send_commit_to_ranges(commit); });
 }
 
-void IntentResolver::forget(const TransactionStepSender& sender, const std::string& id, const std::string& anchor) {
+void IntentResolver::schedule_decision_cleanup(const TransactionStepSender& sender, const std::string& id,
+                                               const std::string& anchor) {
   if (followed_.empty()) {
     loop_.run_after(kForgetAfter, [this] {
       for (const auto& [range, followed] : std::exchange(followed_, {})) {
@@ -58,7 +59,7 @@ void IntentResolver::end_turn() {
 
 void IntentResolver::tick() {
   std::vector<std::pair<KeyspaceId, TransactionParticipant::Overdue>> overdue;
-  for (Replica* replica : ranges_.attended()) {
+  for (Replica* replica : ranges_.replicas_to_tick()) {
     TransactionParticipant* participant = replica->participant();
     if (participant == nullptr) continue;
     // Drop the locks of a slow coordinator that blocks others. It would hold them for many slow round trips, and then
@@ -77,7 +78,7 @@ void IntentResolver::tick() {
       if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
       if (item.decided || (reply != kCommitted && reply != kAborted)) return;
       counters_.transactions.settled.add_owned();
-      sender.resolve(item.id, {item.key}, resolution(reply == kCommitted), {});
+      sender.resolve(item.id, {item.key}, encode_resolution(reply == kCommitted), {});
     };
     if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
       told(kCommitted);

@@ -48,8 +48,8 @@ class IntentResolver : DataPlanePart {
     size_t unanswered = 0;
     bool all_followed = true;
   };
-  void tell_ranges(const std::shared_ptr<Commit>& commit);
-  void forget(const TransactionStepSender& sender, const std::string& id, const std::string& anchor);
+  void send_commit_to_ranges(const std::shared_ptr<Commit>& commit);
+  void schedule_decision_cleanup(const TransactionStepSender& sender, const std::string& id, const std::string& anchor);
 
   Ranges& ranges_;
   RangeRouter& router_;

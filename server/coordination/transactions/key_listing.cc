@@ -15,11 +15,11 @@ const RowAnswer::Page* KeyListing::find(std::string_view pattern, std::string_vi
   return position < page.end.reached ? &page : nullptr;
 }
 
-void KeyListing::want(std::string_view pattern, std::string_view position) {
+void KeyListing::set_wanted_page(std::string_view pattern, std::string_view position) {
   wanted_ = {std::string(position), page_rows_, std::string(pattern)};
 }
 
-bool KeyListing::take(RowAnswer::Page page) {
+bool KeyListing::store_page(RowAnswer::Page page) {
   if (!wanted_ || page.end.reached <= wanted_->start_after) return false;
   bytes_ += wanted_->pattern.size() + wanted_->start_after.size() + kListedRowOverhead;
   for (const auto& [row_key, value] : page.rows) bytes_ += row_key.size() + value.size() + kListedRowOverhead;

@@ -19,10 +19,11 @@ class KeyListing {
   // Returns a fetched page that continues after `position`, or null. The page has at least the meta rows whose keys
   // match the pattern.
   const RowAnswer::Page* find(std::string_view pattern, std::string_view position) const;
-  void want(std::string_view pattern, std::string_view position);  // Notes the page that is to be fetched next.
+  void set_wanted_page(std::string_view pattern,
+                       std::string_view position);  // Notes the page that is to be fetched next.
   const std::optional<KeysRequest>& wanted() const { return wanted_; }
   // Stores the answer to wanted(). False: the range that was asked does not contain the wanted position.
-  bool take(RowAnswer::Page page);
+  bool store_page(RowAnswer::Page page);
 
   uint64_t bytes() const { return bytes_; }
   void clear() { pages_.clear(); }

@@ -45,7 +45,8 @@ constexpr std::string_view kWritesTooMuch =
 constexpr std::string_view kTooFewCopies =
     "-CLUSTERDOWN a range of the transaction did not reach its durability; the command was not applied\r\n";
 
-void trace_origin(const Loop& loop, const TransactionStepSender& sender, const consensus::ProtocolEvent& event) {
+void trace_coordinator_event(const Loop& loop, const TransactionStepSender& sender,
+                             const consensus::ProtocolEvent& event) {
   if (sender.trace() != 0) loop.traces().add(sender.trace(), {}, event);
 }
 
@@ -69,7 +70,7 @@ TransactionEvaluator& TransactionAttempt::evaluation() {
   return *evaluation_;
 }
 
-size_t TransactionAttempt::listed_ranges() const {
+size_t TransactionAttempt::scanned_range_count() const {
   return static_cast<size_t>(std::ranges::count_if(shares_, &RangeShare::has_listed));
 }
 
@@ -77,7 +78,7 @@ void TransactionAttempt::start(KeyNames further_keys) {
   further_keys_ = std::move(further_keys);
   unwanted_ = evaluation().named_keys();
   unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
-  want_first_keys();
+  register_initial_keys();
 }
 
 void TransactionAttempt::abandon() {
@@ -87,17 +88,17 @@ void TransactionAttempt::abandon() {
 
 // ---- locks and rows ----
 
-void TransactionAttempt::want_first_keys() {
+void TransactionAttempt::register_initial_keys() {
   for (; !unwanted_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unwanted_.pop_back())
-    evaluation().want(unwanted_.back());
+    evaluation().add_key_to_fetch(unwanted_.back());
   if (unwanted_.empty()) return lock_and_fetch_missing();
-  if (!ends_at_limit()) continue_later(&TransactionAttempt::want_first_keys);
+  if (!end_if_over_limits()) continue_later(&TransactionAttempt::register_initial_keys);
 }
 
 // Locks and reads the missing keys. To avoid deadlocks, it waits only for a range that sorts after all those in which
 // it holds locks.
 void TransactionAttempt::lock_and_fetch_missing() {
-  if (ends_at_limit()) return;
+  if (end_if_over_limits()) return;
   if (unplaced_.empty()) {
     unplaced_ = evaluation().rows().take_missed();
     std::ranges::reverse(unplaced_);
@@ -110,15 +111,15 @@ void TransactionAttempt::lock_and_fetch_missing() {
   if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate();
   const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
   const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
-  begin_round(&TransactionAttempt::lock_and_fetch_missing);
+  begin_parallel_requests(&TransactionAttempt::lock_and_fetch_missing);
   if (evaluations_ > 0 || unlocked == shares_.end() || !(plan_.in_order || one_small_share))
     return send_to_ranges(&TransactionAttempt::try_lock_range);
   unlocked->whole = plan_.mode == LockMode::kWholeRange;
-  ask_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
+  request_locks_and_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
   count_reply();
 }
 
-bool TransactionAttempt::ends_at_limit() {
+bool TransactionAttempt::end_if_over_limits() {
   const TransactionReadCache& rows = evaluation().rows();
   if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
     end(End::kFailed, kTooManyKeys);
@@ -149,7 +150,7 @@ void TransactionAttempt::assign_to_range(Key& key) {
 bool TransactionAttempt::assign_listing_to_range() {
   const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
   if (!wanted) return true;
-  std::string stand_in = stand_in_key(sender_.keyspace(), wanted->start_after);
+  std::string stand_in = routing_key_for_position(sender_.keyspace(), wanted->start_after);
   const auto share = std::ranges::find(shares_, sender_.range_of(stand_in), &RangeShare::range);
   if (share != shares_.end() && share->whole) return share->lists = share->has_listed = true;
   further_keys_.insert(std::move(stand_in));
@@ -159,12 +160,12 @@ bool TransactionAttempt::assign_listing_to_range() {
 size_t TransactionAttempt::try_lock_range(size_t share) {
   if (!shares_[share].needs_rows()) return 0;
   const size_t key_count = std::min(shares_[share].lacking.size(), keys_in_turn_max_);
-  ask_rows(share, kTryStep, key_count);
+  request_locks_and_rows(share, kTryStep, key_count);
   return key_count;
 }
 
 // Requests locks and rows for the first `key_count` keys of this range that are still incomplete.
-void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t key_count) {
+void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count) {
   CAIRN_ASSERT_MSG(!preparing_, "a lock is asked for after the first intent");
   RangeShare& asked = shares_[share];
   const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
@@ -180,18 +181,19 @@ void TransactionAttempt::ask_rows(size_t share, const CommandSpec& spec, size_t 
     if (const auto mark = plan_.marks.find(key->name); mark != plan_.marks.end())
       append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
   }
-  evaluation().rows().ask_for(lacking, request);
+  evaluation().rows().add_missing_rows_to_request(lacking, request);
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
   sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
                [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
-                 self->take_rows(share, key_count, request, reply);
+                 self->on_rows_reply(share, key_count, request, reply);
                  self->count_reply();
                });
 }
 
-void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply) {
+void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const RowRequest& request,
+                                       std::string_view reply) {
   RangeShare& asked = shares_[share];
   asked.asked = kNever;
   auto answer = RowAnswer::decode(reply);
@@ -209,12 +211,13 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
   evaluation().parts()[share].version_counter = answer->version_counter;
   if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
   TransactionReadCache& rows = evaluation().rows();
-  if (rows.take(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
+  if (rows.store_answer(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
     time_.now_ms = std::max(time_.now_ms, answer->now_ms);
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
   }
   // The range has other bounds than this node believes.
-  if (request.keys && !(answer->keys && rows.listing().take(std::move(*answer->keys)))) record_failure(kLocksLost);
+  if (request.keys && !(answer->keys && rows.listing().store_page(std::move(*answer->keys))))
+    record_failure(kLocksLost);
   const auto end = asked.lacking.begin() + static_cast<ptrdiff_t>(key_count);
   const auto is_complete = [&](const Key* key) { return !rows.has_missing_rows(*key); };
   asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
@@ -224,7 +227,7 @@ void TransactionAttempt::take_rows(size_t share, size_t key_count, const RowRequ
 
 // False: the run is going to pause for each missing row, so the first rows of all its keys are fetched beforehand in
 // one round trip. A group never pauses but guesses and runs again, so that each round trip serves all its members.
-bool TransactionAttempt::begin_run() {
+bool TransactionAttempt::try_begin_evaluation() {
   const bool waits = plan_.runs_scripts && !plan_.is_group && !shares_.empty() && loop_.coroutines() != nullptr &&
                      evaluations_ >= evaluation().facts().options.guessing_runs;
   if (waits && evaluation().rows().want_first_pages()) return false;
@@ -238,11 +241,11 @@ bool TransactionAttempt::begin_run() {
 void TransactionAttempt::evaluate() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
-  if (!evaluation().is_paused() && !begin_run()) return lock_and_fetch_missing();
+  if (!evaluation().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
   const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluation().time_passed(0);
-  trace_origin(loop_, sender_,
-               {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
+  trace_coordinator_event(loop_, sender_,
+                          {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
   const Evaluated here =
       evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
@@ -251,7 +254,7 @@ void TransactionAttempt::evaluate() {
     return ++overruns_ < kOverrunsOfGroupMax ? continue_later(&TransactionAttempt::evaluate) : end(End::kApart);
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());
-  if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew();
+  if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew_lock_leases();
   if (over_) return;
   if (!plan_.runs_scripts) return run_in_background(time, nullptr);
   awaits_thread_ = true;
@@ -279,7 +282,7 @@ void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, Scri
 
 // Locks a dummy key, so that a transaction without keys has a leader too. Messages and SCRIPT KILL need one.
 void TransactionAttempt::lock_dummy_key() {
-  evaluation().rows().want(plan_.id);
+  evaluation().rows().find_or_add_key(plan_.id);
   lock_and_fetch_missing();
 }
 
@@ -298,7 +301,7 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
   if (largest == parts.end() || size(*largest) == 0) return release_and_confirm_locks();
   if (plan_.mode == LockMode::kShared) return end(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
-    return RowView::Effects{size(part), part.effects.count()}.within(evaluation().part_max());
+    return RowView::Effects{size(part), part.effects.count()}.within(evaluation().effects_limit_per_range());
   };
   if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
   if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);
@@ -311,21 +314,21 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
 
 // Releases the locks. If every leader confirms that it still had them, they were all held at one moment.
 void TransactionAttempt::release_and_confirm_locks() {
-  begin_round(&TransactionAttempt::commit);
+  begin_parallel_requests(&TransactionAttempt::commit);
   send_to_ranges(&TransactionAttempt::release_range);
 }
 
 size_t TransactionAttempt::release_range(size_t share) {
   RangeShare& released = shares_[share];
   const std::string token = std::exchange(released.token, {});
-  const std::vector<std::string> words = step_words();
+  const std::vector<std::string> words = optional_step_arguments();
   const std::vector<std::string_view> views(words.begin(), words.end());
-  sender_.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, expect_done());
+  sender_.send(kReleaseStep, released.first_key, {plan_.id, token, {}, views}, make_step_reply_callback());
   return released.keys.size();
 }
 
 // Returns the optional arguments of a step (StepWord), without the trailing ones that are unset.
-std::vector<std::string> TransactionAttempt::step_words() {
+std::vector<std::string> TransactionAttempt::optional_step_arguments() {
   const indexing::Catalog* indexes = evaluation().facts().indexes.get();
   const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
   const std::string& feed = evaluation().facts().keyspace.feed;
@@ -344,23 +347,24 @@ void TransactionAttempt::prepare() {
   CAIRN_ASSERT(!preparing_ && !over_);
   preparing_ = true;
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
-  trace_origin(loop_, sender_, {.kind = TraceStepKind::kPrepareRound, .first = shares_.size() - 1, .second = anchor});
-  begin_round(&TransactionAttempt::decide);
+  trace_coordinator_event(loop_, sender_,
+                          {.kind = TraceStepKind::kPrepareRound, .first = shares_.size() - 1, .second = anchor});
+  begin_parallel_requests(&TransactionAttempt::send_commit_decision);
   send_to_ranges(&TransactionAttempt::prepare_range);
 }
 
 size_t TransactionAttempt::prepare_range(size_t share) {
   if (share == anchor_) return 0;
-  send_prepare(share, expect_done());
+  send_prepare(share, make_step_reply_callback());
   return shares_[share].keys.size();
 }
 
-void TransactionAttempt::decide() {
+void TransactionAttempt::send_commit_decision() {
   CAIRN_ASSERT(preparing_ && !deciding_ && unanswered_ == 0 && !trouble_);
   if (!owner_.ended) return end(End::kAgain);
   deciding_ = true;
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
-  trace_origin(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
+  trace_coordinator_event(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
   send_prepare(anchor_, [self = shared_from_this()](std::string_view reply) { self->on_decision_reply(reply); });
 }
 
@@ -376,7 +380,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   const std::string body =
       PrepareRequest{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}
           .encode();
-  const std::vector<std::string> words = step_words();
+  const std::vector<std::string> words = optional_step_arguments();
   const std::vector<std::string_view> views(words.begin(), words.end());
   const bool takes_room = plan_.takes_room || evaluation().cache.took_room;
   sender_.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
@@ -398,7 +402,8 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
     if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
       return self->commit();
     if (decision == kCommitted || decision == kAborted)
-      self->sender_.resolve(self->plan_.id, self->others(), resolution(decision == kCommitted), {});
+      self->sender_.resolve(self->plan_.id, self->non_anchor_range_keys(), encode_resolution(decision == kCommitted),
+                            {});
     self->end(End::kUnknown, error);
   };
   sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
@@ -412,12 +417,12 @@ void TransactionAttempt::commit() {
   size_t keys = 0;
   for (const RangeShare& share : shares_) keys += share.keys.size();
   const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
-  intent_resolver_.commit(sender_, plan_.id, shares_[anchor_].first_key, others(), plan_.writer, std::move(resolved),
-                          ranges_at_once);
+  intent_resolver_.commit(sender_, plan_.id, shares_[anchor_].first_key, non_anchor_range_keys(), plan_.writer,
+                          std::move(resolved), ranges_at_once);
   if (!plan_.awaits_all) end(End::kDone);
 }
 
-std::vector<std::string> TransactionAttempt::others() const {
+std::vector<std::string> TransactionAttempt::non_anchor_range_keys() const {
   std::vector<std::string> keys;
   for (const RangeShare& share : shares_) {
     if (&share != &shares_[anchor_]) keys.push_back(share.first_key);
@@ -430,7 +435,7 @@ void TransactionAttempt::release_locks() {
   for (RangeShare& share : shares_) {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
-    const std::string body = preparing_ ? resolution(false) : "";
+    const std::string body = preparing_ ? encode_resolution(false) : "";
     // The reply shows whether SCRIPT KILL has hit the script. It arrives before that leader grants locks to the next
     // attempt.
     ReplyDone note_kill;
@@ -470,7 +475,7 @@ void TransactionAttempt::free_rows() {
 
 // ---- rounds of steps ----
 
-void TransactionAttempt::begin_round(Next next) {
+void TransactionAttempt::begin_parallel_requests(Next next) {
   CAIRN_ASSERT(unanswered_ == 0);
   next_ = next;
   ++unanswered_;
@@ -489,7 +494,7 @@ void TransactionAttempt::send_to_ranges(Send send, size_t first) {
   count_reply();
 }
 
-ReplyDone TransactionAttempt::expect_done() {
+ReplyDone TransactionAttempt::make_step_reply_callback() {
   ++unanswered_;
   return [self = shared_from_this()](std::string_view reply) {
     if (reply != kStepDone) self->record_failure(reply);
@@ -542,11 +547,11 @@ void TransactionAttempt::tick() {
     record_failure(kLocksLost);
     return release_locks();
   }
-  if (now >= renew_at_) renew();
+  if (now >= renew_at_) renew_lock_leases();
 }
 
 // Renews the leases of the transaction's locks, and its position in the queues for further locks.
-void TransactionAttempt::renew() {
+void TransactionAttempt::renew_lock_leases() {
   renew_at_ = loop_.now() + kLockRenewal;
   const bool may_wait = !trouble_ && loop_.now() < began_ + kAttemptsFor;
   const std::string_view body = plan_.runs_scripts && script_began_ != kNever && !preparing_ ? "script" : "";

@@ -72,7 +72,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   // After the attempt has ended, returns the keys that the next attempt should lock besides those that the commands
   // name: the ones given to start(), and the ones discovered while the commands ran.
   KeyNames take_further_keys() { return std::move(further_keys_); }
-  size_t listed_ranges() const;                        // The number of ranges whose keys a script has listed.
+  size_t scanned_range_count() const;                  // The number of ranges whose keys a script has listed.
   const std::string& error() const { return error_; }  // The error as a complete RESP reply.
   // True: the range that decides the transaction was asked to commit, and has not refused.
   bool wrote() const { return deciding_; }
@@ -100,40 +100,40 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     bool needs_rows() const { return lists || !lacking.empty(); }
   };
 
-  void want_first_keys();
+  void register_initial_keys();
   void lock_and_fetch_missing();
-  bool ends_at_limit();
+  bool end_if_over_limits();
   void assign_to_range(Key& key);
   bool assign_listing_to_range();
   size_t try_lock_range(size_t share);
-  void ask_rows(size_t share, const CommandSpec& spec, size_t key_count);
-  void take_rows(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
-  bool begin_run();
+  void request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count);
+  void on_rows_reply(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
+  bool try_begin_evaluation();
   void evaluate();
   void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
   void lock_dummy_key();
   void on_evaluated(TransactionEvaluator::Result result);
   void release_and_confirm_locks();
   void prepare();
-  void decide();
+  void send_commit_decision();
   void on_decision_reply(std::string_view reply);
   void commit();
   size_t release_range(size_t share);
   size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
-  std::vector<std::string> step_words();
+  std::vector<std::string> optional_step_arguments();
   // Returns one key of each range except the one that stores the commit decision.
-  std::vector<std::string> others() const;
-  void renew();
+  std::vector<std::string> non_anchor_range_keys() const;
+  void renew_lock_leases();
 
   // Begins a round of parallel requests, which are sent between this call and count_reply(). `next` runs when all of
   // them are answered, unless one has failed.
-  void begin_round(Next next);
+  void begin_parallel_requests(Next next);
   // Sends a request to each range of the transaction, and calls count_reply().
   void send_to_ranges(Send send, size_t first = 0);
   void count_reply();
   void continue_later(Next next);
-  ReplyDone expect_done();
+  ReplyDone make_step_reply_callback();
   void record_failure(std::string_view reply);
   void release_locks();
   void end(End how, std::string_view error = {});

@@ -60,7 +60,7 @@ bool ignores_string_values(const CommandSpec& spec) {
   return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
 }
 
-std::string_view marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
+std::string_view watch_marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
   return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
 }
 
@@ -76,7 +76,7 @@ std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Memb
 // those would apply to the whole group, or if it is traced.
 bool fits_into_group(const TransactionCoordinator::Member& member) {
   std::vector<std::string_view> argv;
-  return !member.alone && member.command.size() <= kBytesInGroupMax && marks_of(member.command, argv).empty() &&
+  return !member.alone && member.command.size() <= kBytesInGroupMax && watch_marks_of(member.command, argv).empty() &&
          member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault &&
          member.command.target().trace == 0;
 }
@@ -86,8 +86,8 @@ bool fits_into_group(const TransactionCoordinator::Member& member) {
 bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply) {
   const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
-      read_at_once(call, reply)) {
-    count_for_planner(call);
+      try_read_without_locks(call, reply)) {
+    count_toward_range_load(call);
     return true;
   }
   submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
@@ -96,7 +96,7 @@ bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply)
 
 // MGET and EXISTS need no locks if this node leads all their ranges, because no other command can run between their
 // reads.
-bool TransactionCoordinator::read_at_once(const CommandCall& call, RespWriter& reply) {
+bool TransactionCoordinator::try_read_without_locks(const CommandCall& call, RespWriter& reply) {
   if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
   const Argv keys = call.argv.subspan(1);
   std::array<std::pair<Replica*, uint16_t>, kGroupMax> places;
@@ -139,7 +139,7 @@ TransactionStepSender TransactionCoordinator::sender_for(KeyspaceId keyspace, Co
 
 // ---- groups ----
 
-bool TransactionCoordinator::may_join_others(const Member& member) const {
+bool TransactionCoordinator::may_batch_across_connections(const Member& member) const {
   return !member.only_reads && fits_into_group(member) && !hub_.listeners.tracking.tracks(member.command.target().id);
 }
 
@@ -147,13 +147,13 @@ void TransactionCoordinator::submit(Member member) {
   if (stopped_) return answer(member, kShuttingDown);
   const uint64_t session = member.command.target().id;
   std::vector<std::string_view> argv;
-  count_for_planner(member.command.call(argv));
+  count_toward_range_load(member.command.call(argv));
   lines_[session].waiting.push_back(std::move(member));
-  advance(session);
+  start_next_of_session(session);
 }
 
 // A transaction counts as one command of the range of its first key.
-void TransactionCoordinator::count_for_planner(const CommandCall& call) {
+void TransactionCoordinator::count_toward_range_load(const CommandCall& call) {
   if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
@@ -163,7 +163,7 @@ void TransactionCoordinator::count_for_planner(const CommandCall& call) {
   if (counted.count++ == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
 }
 
-void TransactionCoordinator::advance(uint64_t session) {
+void TransactionCoordinator::start_next_of_session(uint64_t session) {
   const auto found = lines_.find(session);
   if (found == lines_.end() || found->second.running > 0) return;
   std::list<Member>& waiting = found->second.waiting;
@@ -185,7 +185,7 @@ void TransactionCoordinator::advance(uint64_t session) {
 
 void TransactionCoordinator::run(std::vector<Member> members) {
   Member& member = members.front();
-  const bool joins = members.size() == 1 && may_join_others(member);
+  const bool joins = members.size() == 1 && may_batch_across_connections(member);
   Group* leading = nullptr;
   if (joins && !claims_.empty()) {
     for_each_key(member.command, [&](std::string_view key) {
@@ -222,7 +222,7 @@ void TransactionCoordinator::claim_keys(Group& group, const OwnedCommand& comman
   });
 }
 
-void TransactionCoordinator::release_followers(Group& group) {
+void TransactionCoordinator::start_transactions_queued_behind(Group& group) {
   for (const KeyName& key : std::exchange(group.claimed, {})) claims_.erase(key);
   std::vector<Member> followers = std::exchange(group.followers, {});
   if (followers.empty()) return;
@@ -237,7 +237,7 @@ void TransactionCoordinator::release_followers(Group& group) {
 
 // ---- attempts ----
 
-bool TransactionCoordinator::is_wanted(const Member& member) const {
+bool TransactionCoordinator::client_still_waits(const Member& member) const {
   const ReplyTarget& target = member.command.target();
   // A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
   // waiting for a leader or for locks, though it still waits for slow replies.
@@ -258,11 +258,12 @@ void TransactionCoordinator::start(uint64_t number) {
   Group& group = groups_.at(number);
   CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
   ++group.attempts;
-  const auto gone = std::ranges::stable_partition(group.members, [&](const Member& m) { return is_wanted(m); });
+  const auto gone =
+      std::ranges::stable_partition(group.members, [&](const Member& m) { return client_still_waits(m); });
   std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
   group.members.erase(gone.begin(), gone.end());
   if (group.members.empty()) {
-    release_followers(group);
+    start_transactions_queued_behind(group);
     groups_.erase(number);
   } else {
     std::vector<OwnedCommand> commands;
@@ -276,7 +277,7 @@ void TransactionCoordinator::start(uint64_t number) {
     const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency).traced_as(trace);
     if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
     const auto all_wanted = [this, number] {
-      return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return is_wanted(m); });
+      return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return client_still_waits(m); });
     };
     const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
         loop_, intent_resolver_, sender, plan_for(group),
@@ -290,7 +291,7 @@ void TransactionCoordinator::start(uint64_t number) {
 void TransactionCoordinator::add_all_ranges(Group& group, KeyspaceId keyspace) const {
   for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
     const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
-    group.further_keys.insert(stand_in_key(keyspace, start));
+    group.further_keys.insert(routing_key_for_position(keyspace, start));
   }
 }
 
@@ -321,7 +322,7 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
   // A tracking client must get its invalidations together with the reply.
   plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);
   std::vector<std::string_view> argv;
-  for (Decoder in(marks_of(command, argv)); !in.at_end();) {
+  for (Decoder in(watch_marks_of(command, argv)); !in.at_end();) {
     const std::string_view key = in.bytes();
     plan.marks.emplace(key, in.bytes());
   }
@@ -357,7 +358,7 @@ void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
   const bool again = how == End::kAgain || how == End::kCollision || how == End::kLists || how == End::kWrites;
   if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
   Group group = std::move(groups_.extract(number).mapped());
-  release_followers(group);
+  start_transactions_queued_behind(group);
   if (how == End::kApart) return run_individually(std::move(group.members));
   TransactionMetrics& metrics = counters_.transactions;
   if (how == End::kDone) {
@@ -368,7 +369,7 @@ void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
     for (const std::string& calls : attempt->evaluation().script_calls()) {
       hub_.script_has_run(calls);
     }
-    learn_from_scripts(group, *attempt);
+    remember_script_time_and_listings(group, *attempt);
   }
   for (size_t i = 0; i < group.members.size(); ++i) {
     Member& member = group.members[i];
@@ -382,7 +383,7 @@ void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
   }
 }
 
-void TransactionCoordinator::learn_from_scripts(const Group& group, TransactionAttempt& attempt) {
+void TransactionCoordinator::remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt) {
   if (const uint64_t time_us = attempt.evaluation().last_script_time_us(); time_us != 0) {
     const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
     script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
@@ -391,7 +392,7 @@ void TransactionCoordinator::learn_from_scripts(const Group& group, TransactionA
   if (!script) return;
   if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
   listing_scripts_.erase(*script);
-  if (attempt.listed_ranges() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
+  if (attempt.scanned_range_count() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
 }
 
 void TransactionCoordinator::try_again(Group& group, End how) {
@@ -416,14 +417,15 @@ void TransactionCoordinator::run_individually(std::vector<Member> members) {
     CAIRN_ASSERT(line.running > 0);
     member.alone = true;
     line.waiting.push_front(std::move(member));
-    if (--line.running == 0) loop_.run_later([this, session] { advance(session); });
+    if (--line.running == 0) loop_.run_later([this, session] { start_next_of_session(session); });
   }
 }
 
 void TransactionCoordinator::answer(Member& member, std::string_view reply, TransactionReadCache* rows) {
   const uint64_t session = member.command.target().id;
   if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
-    line->second.waiting.empty() ? void(lines_.erase(line)) : loop_.run_later([this, session] { advance(session); });
+    line->second.waiting.empty() ? void(lines_.erase(line))
+                                 : loop_.run_later([this, session] { start_next_of_session(session); });
   member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
 }
 
@@ -431,7 +433,7 @@ void TransactionCoordinator::tick() {
   intent_resolver_.tick();
   std::vector<std::shared_ptr<TransactionAttempt>> attempts;
   for (auto& [number, group] : groups_) {
-    if (loop_.now() >= group.began + kFollowsFor) release_followers(group);
+    if (loop_.now() >= group.began + kFollowsFor) start_transactions_queued_behind(group);
     if (group.attempt) attempts.push_back(group.attempt);
   }
   for (const auto& attempt : attempts) attempt->tick();

@@ -76,24 +76,24 @@ class TransactionCoordinator : DataPlanePart {
     std::list<Member> waiting = {};
   };
 
-  void count_for_planner(const CommandCall& call);
-  void advance(uint64_t session);
+  void count_toward_range_load(const CommandCall& call);
+  void start_next_of_session(uint64_t session);
   void run(std::vector<Member> members);
-  bool read_at_once(const CommandCall& call, RespWriter& reply);
+  bool try_read_without_locks(const CommandCall& call, RespWriter& reply);
   // Whether the transaction may commit in one batch with transactions of other connections.
-  bool may_join_others(const Member& member) const;
-  bool is_wanted(const Member& member) const;
+  bool may_batch_across_connections(const Member& member) const;
+  bool client_still_waits(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
   void claim_keys(Group& group, const OwnedCommand& command);
   void start_later(const Group& group, Duration delay);
   void start(uint64_t number);
   void add_all_ranges(Group& group, KeyspaceId keyspace) const;
-  void learn_from_scripts(const Group& group, TransactionAttempt& attempt);
+  void remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt);
   TransactionAttempt::Plan plan_for(Group& group);
   TransactionEvaluator::Facts facts_of(KeyspaceId keyspace) const;
   void on_attempt_ended(uint64_t number, End how);
   void try_again(Group& group, End how);
-  void release_followers(Group& group);
+  void start_transactions_queued_behind(Group& group);
   void run_individually(std::vector<Member> members);
   void answer(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
 

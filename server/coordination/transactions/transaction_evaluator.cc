@@ -45,8 +45,8 @@ bool renames_across_ranges(const Notices& notices, TransactionReadCache& rows) {
   return std::ranges::any_of(notices, [&](const Notice& notice) {
     if (!is_key_event(notice)) return false;
     const std::string_view event = name_of_event(notice);
-    if (event == "rename_from") source = rows.want(key_of_event(notice)).share;
-    return event == "rename_to" && source && source != rows.want(key_of_event(notice)).share;
+    if (event == "rename_from") source = rows.find_or_add_key(key_of_event(notice)).share;
+    return event == "rename_to" && source && source != rows.find_or_add_key(key_of_event(notice)).share;
   });
 }
 
@@ -71,7 +71,7 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
 }
 
 // Returns the limit for the effects in one range.
-RowView::Effects TransactionEvaluator::part_max() const { return shared_entry_max(*this); }
+RowView::Effects TransactionEvaluator::effects_limit_per_range() const { return shared_entry_max(*this); }
 
 std::vector<std::string_view> TransactionEvaluator::named_keys() const {
   std::vector<std::string_view> keys, argv;
@@ -82,8 +82,8 @@ std::vector<std::string_view> TransactionEvaluator::named_keys() const {
   return keys;
 }
 
-void TransactionEvaluator::want(std::string_view key) {
-  const std::string_view prefix = rows_.want(key).prefix;
+void TransactionEvaluator::add_key_to_fetch(std::string_view key) {
+  const std::string_view prefix = rows_.find_or_add_key(key).prefix;
   const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };
   if (!index_updater_ || std::ranges::none_of(commands_, writes)) return;
   for (const search::Definition& index : catalog->indexes) {
@@ -137,7 +137,7 @@ void TransactionEvaluator::pause(Result reason) {
   coroutine_->suspend();
 }
 
-bool TransactionEvaluator::await_missed() {
+bool TransactionEvaluator::await_missing_rows() {
   if (rows_.misses() == 0 || !guessing_.may_wait() || !await_fetch()) return false;
   ++guessing_.run.waits;
   return true;
@@ -228,7 +228,7 @@ void TransactionEvaluator::distribute_effects() {
   messages_.clear();
   script_calls_.clear();
   storage::WriteBatch effects;
-  own_->take(effects, {});
+  own_->drain_into(effects, {});
   storage::BatchReader reader(effects.bytes());
   for (storage::Op op{}; reader.next(op);) {
     if (Part* part = part_of(op.key)) part->effects.add(op);
@@ -241,17 +241,18 @@ void TransactionEvaluator::distribute_effects() {
     }
     // A feed event always goes to the range of its key, even for a RENAME.
     if (notice.kind == Notice::Kind::kFeedEvent) {
-      notice.encode(parts_.at(rows_.want(notice.name).share).notices);
+      notice.encode(parts_.at(rows_.find_or_add_key(notice.name).share).notices);
       continue;
     }
-    notice.encode(is_key_event(notice) && !events_together ? parts_.at(rows_.want(key_of_event(notice)).share).notices
-                                                           : messages_);
+    notice.encode(is_key_event(notice) && !events_together
+                      ? parts_.at(rows_.find_or_add_key(key_of_event(notice)).share).notices
+                      : messages_);
   }
 }
 
 TransactionReadCache::Key* TransactionEvaluator::key_of(std::string_view row_key) {
   TransactionReadCache::Key* key = rows_.key_of(row_key);
-  (void)await_missed();
+  (void)await_missing_rows();
   return key;
 }
 
@@ -264,7 +265,7 @@ RowResult TransactionEvaluator::get(std::string_view row_key) {
   if (const Overlay::Row* own = own_->find(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
   RowResult row = rows_.get(row_key);
-  while (await_missed()) row = rows_.get(row_key);
+  while (await_missing_rows()) row = rows_.get(row_key);
   return row;
 }
 
@@ -280,7 +281,7 @@ RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit
         return merged(key, value);
       };
       const RowState state = rows_.page(page, std::ref(see), end);
-      if (visited || !await_missed()) return state;
+      if (visited || !await_missing_rows()) return state;
     }
   });
 }
@@ -292,7 +293,7 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
   const RowAnswer::Page* fetched = nullptr;
   while ((fetched = rows_.listing().find(pattern, page.start_after)) == nullptr) {
     if (must_run_again()) return RowState::kNeedsRows;
-    rows_.listing().want(pattern, page.start_after);
+    rows_.listing().set_wanted_page(pattern, page.start_after);
     if (!await_fetch()) return RowState::kNeedsRows;
   }
   const auto first = std::ranges::upper_bound(fetched->rows, page.start_after, {}, &PageRows::value_type::first);
@@ -316,21 +317,21 @@ bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
   return key != nullptr && key->versions >= kMarkedVersions;
 }
 
-bool TransactionEvaluator::takes_write(std::string_view row_key, bool is_prefix) {
+bool TransactionEvaluator::track_and_check_write(std::string_view row_key, bool is_prefix) {
   if (index_updater_) index_updater_->note(row_key, is_prefix);
   return key_of(row_key) != nullptr;
 }
 
 void TransactionEvaluator::put(std::string_view row_key, std::string_view value) {
-  if (takes_write(row_key)) own_->put(row_key, value);
+  if (track_and_check_write(row_key)) own_->put(row_key, value);
 }
 
 void TransactionEvaluator::remove(std::string_view row_key) {
-  if (takes_write(row_key)) own_->remove(row_key);
+  if (track_and_check_write(row_key)) own_->remove(row_key);
 }
 
 void TransactionEvaluator::remove_prefix(std::string_view prefix) {
-  if (takes_write(prefix, true)) own_->remove_prefix(prefix);
+  if (track_and_check_write(prefix, true)) own_->remove_prefix(prefix);
 }
 
 ChunksWritten TransactionEvaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
@@ -369,9 +370,9 @@ bool TransactionEvaluator::use_key(std::string_view key) {
 }
 
 void TransactionEvaluator::await_used_keys() {
-  for (const std::string& key : used_keys_) (void)rows_.want(key);
+  for (const std::string& key : used_keys_) (void)rows_.find_or_add_key(key);
   used_keys_.clear();
-  (void)await_missed();
+  (void)await_missing_rows();
 }
 
 // A script in a coroutine need not restart when its time on the event loop is up. It continues on a background thread

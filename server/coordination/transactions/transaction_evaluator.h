@@ -60,8 +60,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::vector<std::string_view> named_keys() const;  // The views are valid as long as this object.
 
   TransactionReadCache& rows() { return rows_; }
-  void want(std::string_view key);               // Adds a key that is to be locked before the first run.
-  Effects part_max() const;                      // The most that the transaction may write in one range.
+  void add_key_to_fetch(std::string_view key);   // Adds a key that is to be locked before the first run.
+  Effects effects_limit_per_range() const;       // The most that the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // TransactionReadCache::Key::share is an index into the parts.
   using RowView::cache;
   void note_changed_watch() { watch_changed_ = true; }
@@ -98,12 +98,12 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   bool must_run_again() const { return rows_.misses() > 0 || outdated_; }
   WorkBudget budget() const;
   void pause(Result reason);
-  bool await_missed();  // True: rows were missing, and have come.
+  bool await_missing_rows();  // True: rows were missing, and have come.
   bool await_fetch();
   // Calls TransactionReadCache::key_of(), and waits for the key if the run may wait.
   TransactionReadCache::Key* key_of(std::string_view row_key);
   Part* part_of(std::string_view row_key);  // Null: the key of the row is not locked yet.
-  bool takes_write(std::string_view row_key, bool is_prefix = false);
+  bool track_and_check_write(std::string_view row_key, bool is_prefix = false);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;

@@ -26,7 +26,7 @@ constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta), kMark = stat
 
 using Key = TransactionReadCache::Key;
 
-bool is_row(const Key& key, std::string_view row_key, char kind) {
+bool is_row_of_kind(const Key& key, std::string_view row_key, char kind) {
   return row_key.size() == key.prefix.size() + 1 && row_key.back() == kind;
 }
 
@@ -80,7 +80,7 @@ bool only_continues_growing_walk(const Key& key) {
 
 }  // namespace
 
-std::string stand_in_key(KeyspaceId keyspace, std::string_view position) {
+std::string routing_key_for_position(KeyspaceId keyspace, std::string_view position) {
   if (is_ordered(keyspace)) return sharding::key_of_bound(position).value_or("");
   return "\x01{" + std::string(tag_of_slot(slot_of_cursor(cursor_of_row(position)))) + "}";
 }
@@ -92,7 +92,7 @@ TransactionReadCache::TransactionReadCache(KeyspaceId keyspace, uint32_t rows_ma
       page_rows_(std::min<uint64_t>(kPageRows, rows_max)),
       read_ahead_from_(std::min(kReadAheadFrom, kBytesOfLook * rows_max)) {}
 
-storage::RowPage TransactionReadCache::bounded(storage::RowPage page) const {
+storage::RowPage TransactionReadCache::clamp_page_limits(storage::RowPage page) const {
   page.rows_max = std::min(page.rows_max, page_rows_);
   page.bytes_max = std::min(page.bytes_max, kPageBytes);
   return page;
@@ -109,11 +109,11 @@ bool TransactionReadCache::has_missing_rows(const Key& key) const {
 
 // If two pages need the same request next, only the first is kept. The next evaluation asks for the other again.
 void TransactionReadCache::want_page(Key& key, WantedPage page) const {
-  std::string piece = encode_page(bounded(page.rest));
+  std::string piece = encode_page(clamp_page_limits(page.rest));
   key.wanted_pages.try_emplace(std::move(piece), std::move(page));
 }
 
-Key& TransactionReadCache::want(std::string_view name) {
+Key& TransactionReadCache::find_or_add_key(std::string_view name) {
   std::string prefix = prefix_of_key(keyspace_, name);
   const auto [at, fresh] = keys_.try_emplace(std::move(prefix));
   Key& key = at->second;
@@ -136,7 +136,7 @@ Key* TransactionReadCache::key_of(std::string_view row_key) {
   std::string name;
   const std::string_view prefix = sharding::key_prefix_of(row_key);
   if (prefix.empty() || !sharding::user_key_of_meta_row(std::string(prefix) + kMeta, name)) return nullptr;
-  return &want(name);
+  return &find_or_add_key(name);
 }
 
 void TransactionReadCache::mark_missed(Key& key) {
@@ -153,8 +153,8 @@ RowResult TransactionReadCache::get(std::string_view row_key) {
   // Index rows are requested together with the lock, because the meta row does not say whether they exist.
   if (key != nullptr && !key->has_meta && sharding::is_index_row(row_key)) key->wanted_rows.emplace(row_key);
   if (key == nullptr || !key->has_meta) return {};
-  if (is_row(*key, row_key, kMeta)) return result_of(key->meta);
-  if (is_row(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
+  if (is_row_of_kind(*key, row_key, kMeta)) return result_of(key->meta);
+  if (is_row_of_kind(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
   // The meta row says nothing about idempotency tokens.
   if (is_known_absent(*key, row_key) && !sharding::is_token_row(row_key)) return {};
   if (key->all.end.complete) {
@@ -234,7 +234,7 @@ bool TransactionReadCache::has_newly_expired_key(uint64_t after_ms, uint64_t unt
                              [&](uint64_t due_ms) { return due_ms > after_ms && due_ms <= until_ms; });
 }
 
-void TransactionReadCache::ask_for(std::span<Key* const> keys, RowRequest& request) const {
+void TransactionReadCache::add_missing_rows_to_request(std::span<Key* const> keys, RowRequest& request) const {
   request.rows.reserve(keys.size());
   for (const Key* key : keys) {
     if (!key->has_meta && request.rows.size() < rows_at_once_)
@@ -245,22 +245,22 @@ void TransactionReadCache::ask_for(std::span<Key* const> keys, RowRequest& reque
       request.rows.push_back(*row);
     for (auto page = key->wanted_pages.begin();
          page != key->wanted_pages.end() && request.pages.size() < pages_at_once_; ++page)
-      request.pages.push_back(bounded(page->second.rest));
+      request.pages.push_back(clamp_page_limits(page->second.rest));
     if (!reads_ahead(*key) || request.pages.size() >= pages_at_once_) continue;
-    request.pages.push_back(bounded({.prefix = std::string(key->prefix),
-                                     .start_after = key->all.end.reached,
-                                     .bytes_max = key->wanted_bytes - key->all_bytes}));
+    request.pages.push_back(clamp_page_limits({.prefix = std::string(key->prefix),
+                                               .start_after = key->all.end.reached,
+                                               .bytes_max = key->wanted_bytes - key->all_bytes}));
   }
 }
 
-bool TransactionReadCache::take(const RowRequest& request, RowAnswer& answer) {
+bool TransactionReadCache::store_answer(const RowRequest& request, RowAnswer& answer) {
   bool found_key = false;
   for (size_t i = 0; i < std::min(request.rows.size(), answer.rows.size()); ++i) {
     const std::string& row_key = request.rows[i];
     std::optional<std::string>& row = answer.rows[i];
     Key& key = *find(row_key);
     bytes_ += row_key.size() + (row ? row->size() : 0);
-    if (is_row(key, row_key, kMeta)) {
+    if (is_row_of_kind(key, row_key, kMeta)) {
       MetaRow meta;
       key.has_meta = true;
       key.has_more_rows = row && decode_meta_row(*row, meta) && meta.has_more_rows();
@@ -273,7 +273,7 @@ bool TransactionReadCache::take(const RowRequest& request, RowAnswer& answer) {
     }
   }
   for (size_t i = 0; i < std::min(request.pages.size(), answer.pages.size()); ++i)
-    take_page(request.pages[i], std::move(answer.pages[i]));
+    store_fetched_page(request.pages[i], std::move(answer.pages[i]));
   return found_key;
 }
 
@@ -283,7 +283,7 @@ void TransactionReadCache::clear() {
   listing_.clear();
 }
 
-void TransactionReadCache::take_page(const storage::RowPage& asked, RowAnswer::Page page) {
+void TransactionReadCache::store_fetched_page(const storage::RowPage& asked, RowAnswer::Page page) {
   Key& key = *find(asked.prefix);
   uint64_t bytes = 0;
   for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();

@@ -15,7 +15,7 @@ namespace cairn::server {
 
 // Returns a key that lies in the range of `position`, which is a row key or the bound of a range. Requests are routed
 // to their range by a key, so a transaction uses this one for a range whose keys it only lists.
-std::string stand_in_key(KeyspaceId keyspace, std::string_view position);
+std::string routing_key_for_position(KeyspaceId keyspace, std::string_view position);
 
 // Invariant: rows are fetched only under the lock of their key, so they stay right while the attempt has its locks.
 // Thread safety: one thread at a time.
@@ -71,8 +71,9 @@ class TransactionReadCache {
   size_t name_bytes() const { return name_bytes_; }
   uint64_t bytes() const { return bytes_ + listing_.bytes(); }
   KeyListing& listing() { return listing_; }
-  Key& want(std::string_view name);  // Adds the key to the transaction if it is new, and counts it as missed then.
-  // Returns the key that the row belongs to, and calls want() for it. Null: the row belongs to no key.
+  Key& find_or_add_key(
+      std::string_view name);  // Adds the key to the transaction if it is new, and counts it as missed then.
+  // Returns the key that the row belongs to, and calls find_or_add_key() for it. Null: the row belongs to no key.
   Key* key_of(std::string_view row_key);
 
   // During an evaluation, a key that is not locked yet seems absent. So one evaluation can name many such keys, but its
@@ -91,18 +92,18 @@ class TransactionReadCache {
   bool has_newly_expired_key(uint64_t after_ms, uint64_t until_ms);
 
   // Adds to the request what these keys lack. What exceeds the limits of one request is left to the next one.
-  void ask_for(std::span<Key* const> keys, RowRequest& request) const;
+  void add_missing_rows_to_request(std::span<Key* const> keys, RowRequest& request) const;
   // Stores a leader's answer to the request. True: it has brought the meta row of a key that exists.
-  bool take(const RowRequest& request, RowAnswer& answer);
+  bool store_answer(const RowRequest& request, RowAnswer& answer);
   void clear();  // Frees all keys and rows.
 
  private:
   Key* find(std::string_view row_key);
   void mark_missed(Key& key);
-  storage::RowPage bounded(storage::RowPage page) const;
+  storage::RowPage clamp_page_limits(storage::RowPage page) const;
   bool reads_ahead(const Key& key) const;
   void want_page(Key& key, WantedPage page) const;
-  void take_page(const storage::RowPage& asked, RowAnswer::Page page);
+  void store_fetched_page(const storage::RowPage& asked, RowAnswer::Page page);
 
   const KeyspaceId keyspace_;
   const uint64_t rows_at_once_, pages_at_once_, page_rows_, read_ahead_from_;

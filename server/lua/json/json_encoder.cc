@@ -86,7 +86,7 @@ class JsonEncoder {
     }
     spend_on_level(depth);
     const int table = lua_gettop(state_);
-    look_through(state_, table);
+    unwrap_read_only_table(state_, table);
     const int64_t length = array_length(table);
     if (length == 0) return write_object(table, depth);
     for (int64_t i = 1; i <= length; ++i) {

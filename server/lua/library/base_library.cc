@@ -9,7 +9,7 @@
 namespace cairn::server::lua {
 namespace {
 int unwrap_read_only_argument(lua_State* state) {
-  look_through(state, 1);
+  unwrap_read_only_table(state, 1);
   return 0;
 }
 
@@ -32,7 +32,7 @@ int base_next(lua_State* state) {
   spend(kStepsPerCall + kStepsPerElement);
   luaL_checktype(state, 1, LUA_TTABLE);
   lua_settop(state, 2);
-  look_through(state, 1);
+  unwrap_read_only_table(state, 1);
   if (lua_next(state, 1)) return 2;
   lua_pushnil(state);
   return 1;
@@ -148,19 +148,19 @@ int base_collectgarbage(lua_State* state) {
 
 void push_base_library(lua_State* state) {
   lua_newtable(state);
-  borrow(state, "_G",
-         {{.name = "assert"},
-          {.name = "error"},
-          {.name = "gcinfo"},
-          {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
-          {.name = "rawequal"},
-          {.name = "rawget", .prepare = unwrap_read_only_argument},
-          {.name = "rawset", .prepare = prepare_rawset},
-          {.name = "select"},
-          {.name = "setmetatable", .steps = 25, .prepare = prepare_setmetatable},
-          {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
-          {.name = "tostring", .steps = 40, .prepare = prepare_tostring},
-          {.name = "type", .steps = 5}});
+  wrap_stock_lua_functions(state, "_G",
+                           {{.name = "assert"},
+                            {.name = "error"},
+                            {.name = "gcinfo"},
+                            {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
+                            {.name = "rawequal"},
+                            {.name = "rawget", .prepare = unwrap_read_only_argument},
+                            {.name = "rawset", .prepare = prepare_rawset},
+                            {.name = "select"},
+                            {.name = "setmetatable", .steps = 25, .prepare = prepare_setmetatable},
+                            {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
+                            {.name = "tostring", .steps = 40, .prepare = prepare_tostring},
+                            {.name = "type", .steps = 5}});
   set_functions(state, {{"collectgarbage", base_collectgarbage},
                         {"loadstring", base_loadstring},
                         {"next", base_next},

@@ -32,7 +32,7 @@ JsonSettings& settings_to_change(lua_State* state, int arguments) {
 }
 
 // These two set a setting unless the argument is nil, and push its value.
-void exchange_number(lua_State* state, int argument, int& setting, int low, int high) {
+void update_and_push_integer_setting(lua_State* state, int argument, int& setting, int low, int high) {
   if (!lua_isnil(state, argument)) {
     const int value = luaL_checkint(state, argument);
     if (value < low || value > high) {
@@ -43,7 +43,7 @@ void exchange_number(lua_State* state, int argument, int& setting, int low, int 
   lua_pushinteger(state, setting);
 }
 
-void exchange_switch(lua_State* state, int& setting, bool may_be_null = false) {
+void update_and_push_boolean_setting(lua_State* state, int& setting, bool may_be_null = false) {
   const char* const names[] = {"off", "on", may_be_null ? "null" : nullptr, nullptr};
   if (lua_isboolean(state, 1)) {
     setting = lua_toboolean(state, 1);
@@ -55,21 +55,21 @@ void exchange_switch(lua_State* state, int& setting, bool may_be_null = false) {
 
 template <int JsonSettings::*kSetting, int kHigh>
 int number_setting(lua_State* state) {
-  exchange_number(state, 1, settings_to_change(state, 1).*kSetting, 1, kHigh);
+  update_and_push_integer_setting(state, 1, settings_to_change(state, 1).*kSetting, 1, kHigh);
   return 1;
 }
 
 template <int JsonSettings::*kSetting, bool kMayBeNull = false>
 int switch_setting(lua_State* state) {
-  exchange_switch(state, settings_to_change(state, 1).*kSetting, kMayBeNull);
+  update_and_push_boolean_setting(state, settings_to_change(state, 1).*kSetting, kMayBeNull);
   return 1;
 }
 
 int sparse_array_settings(lua_State* state) {
   JsonSettings& settings = settings_to_change(state, 3);
-  exchange_switch(state, settings.sparse_as_object);
-  exchange_number(state, 2, settings.sparse_ratio, 0, INT_MAX);
-  exchange_number(state, 3, settings.sparse_safe, 0, INT_MAX);
+  update_and_push_boolean_setting(state, settings.sparse_as_object);
+  update_and_push_integer_setting(state, 2, settings.sparse_ratio, 0, INT_MAX);
+  update_and_push_integer_setting(state, 3, settings.sparse_safe, 0, INT_MAX);
   return 3;
 }
 

@@ -42,6 +42,6 @@ struct Borrowed {
 };
 // Copies `functions` from Lua's standard table `library` to the table at the top of the stack. They must have no
 // upvalues.
-void borrow(lua_State* state, const char* library, std::initializer_list<Borrowed> functions);
+void wrap_stock_lua_functions(lua_State* state, const char* library, std::initializer_list<Borrowed> functions);
 
 }  // namespace cairn::server::lua

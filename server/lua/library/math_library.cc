@@ -51,14 +51,14 @@ int prepare_fmod(lua_State* state) {
 void push_math_library(lua_State* state) {
   lua_newtable(state);
   for (const char* name : {"abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt"}) {
-    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
+    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
   }
   for (const char* name :
        {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "log", "log10", "pow", "sin", "sinh", "tan", "tanh"}) {
-    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
+    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
   }
   for (const char* name : {"fmod", "mod"}) {
-    borrow(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = prepare_fmod}});
+    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = prepare_fmod}});
   }
   set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}});
   lua_pushnumber(state, std::numbers::pi);

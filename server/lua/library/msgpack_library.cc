@@ -57,7 +57,7 @@ void pack_value(lua_State* state, Text& out, int depth);
 void pack_table(lua_State* state, Text& out, int depth) {
   luaL_checkstack(state, 4, "in function mp_encode_lua_table");
   const int table = lua_gettop(state);
-  look_through(state, table);
+  unwrap_read_only_table(state, table);
   uint64_t count = 0;
   double highest = 0;
   bool only_indexes = true;

@@ -8,7 +8,7 @@ namespace {
 constexpr uint64_t kStepsPerResume = 2 * kInstructionsPerHook;
 
 // Charges for an error. Unwinding takes about a microsecond per C frame, and each Lua call level may have some.
-void spend_on_unwinding(lua_State* failed) {
+void charge_for_error_unwinding(lua_State* failed) {
   lua_Debug frame;
   int levels = 4;
   while (levels < LUAI_MAXCCALLS && lua_getstack(failed, levels, &frame)) levels *= 2;
@@ -17,7 +17,7 @@ void spend_on_unwinding(lua_State* failed) {
 
 // An error handler. Its upvalue, if it has one, is the handler of the script.
 int before_unwinding(lua_State* state) {
-  spend_on_unwinding(state);
+  charge_for_error_unwinding(state);
   if (lua_isnone(state, lua_upvalueindex(1))) return 1;
   lua_pushvalue(state, lua_upvalueindex(1));
   lua_insert(state, 1);
@@ -29,7 +29,7 @@ int before_unwinding(lua_State* state) {
 bool call_protected(lua_State* state) {
   spend(3 * kStepsPerCall + static_cast<uint64_t>(lua_gettop(state)));
   const int status = lua_pcall(state, lua_gettop(state) - 2, LUA_MULTRET, 1);
-  pass_on_halt(status);
+  propagate_halt(status);
   luaL_checkstack(state, 2, "too many results");
   lua_pushboolean(state, status == 0);
   lua_replace(state, 1);
@@ -83,12 +83,12 @@ bool resume_with(lua_State* state, lua_State* coroutine, int first) {
   const int status = lua_resume(coroutine, arguments);
   count_instructions_of(state);
   if (status < 0) lua_pop(coroutine, 1);  // After a C++ exception, the top slot is a leftover and no error value.
-  pass_on_halt(status);
+  propagate_halt(status);
   const bool succeeded = status == 0 || status == LUA_YIELD;
   const int results = succeeded ? lua_gettop(coroutine) : 1;
   if (!lua_checkstack(state, results + 1)) raise_text(state, "too many results to resume");
   lua_xmove(coroutine, state, results);
-  if (!succeeded) spend_on_unwinding(coroutine);
+  if (!succeeded) charge_for_error_unwinding(coroutine);
   return succeeded;
 }
 
@@ -134,7 +134,7 @@ void add_protected_calls(lua_State* state) {
 
 void push_coroutine_library(lua_State* state) {
   lua_newtable(state);
-  borrow(state, LUA_COLIBNAME, {{.name = "running"}, {.name = "status"}, {.name = "yield"}});
+  wrap_stock_lua_functions(state, LUA_COLIBNAME, {{.name = "running"}, {.name = "status"}, {.name = "yield"}});
   set_functions(state, {{"create", coroutine_create}, {"resume", coroutine_resume}, {"wrap", coroutine_wrap}});
 }
 

@@ -145,7 +145,7 @@ int redis_set_repl(lua_State* state) {
 }
 
 template <bool kAnswer>
-int answer_always(lua_State* state) {
+int return_constant_boolean(lua_State* state) {
   spend(kStepsPerCall);
   lua_pushboolean(state, kAnswer);
   return 1;
@@ -198,9 +198,9 @@ void push_redis_library(lua_State* state, Scope scope) {
   set_constants(state, {{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}});
   if (scope == Scope::kFunction) return;
 
-  set_functions(
-      state,
-      {{"breakpoint", answer_always<false>}, {"debug", redis_debug}, {"replicate_commands", answer_always<true>}});
+  set_functions(state, {{"breakpoint", return_constant_boolean<false>},
+                        {"debug", redis_debug},
+                        {"replicate_commands", return_constant_boolean<true>}});
 }
 
 }  // namespace cairn::server::lua

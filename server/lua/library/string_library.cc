@@ -27,16 +27,17 @@ int prepare_format(lua_State* state) {
 
 void push_string_library(lua_State* state) {
   lua_newtable(state);
-  borrow(state, LUA_STRLIBNAME,
-         {{.name = "byte", .steps = 5},
-          {.name = "char", .steps = 10, .steps_per_argument = 4},
-          {.name = "dump", .steps = 1000},
-          {.name = "format", .steps_per_byte = 1, .steps_per_argument = kStepsPerNumber, .prepare = prepare_format},
-          {.name = "len"},
-          {.name = "lower", .steps = 10, .steps_per_byte = 1},
-          {.name = "reverse", .steps = 10, .steps_per_byte = 1},
-          {.name = "sub", .steps = 15},
-          {.name = "upper", .steps = 10, .steps_per_byte = 1}});
+  wrap_stock_lua_functions(
+      state, LUA_STRLIBNAME,
+      {{.name = "byte", .steps = 5},
+       {.name = "char", .steps = 10, .steps_per_argument = 4},
+       {.name = "dump", .steps = 1000},
+       {.name = "format", .steps_per_byte = 1, .steps_per_argument = kStepsPerNumber, .prepare = prepare_format},
+       {.name = "len"},
+       {.name = "lower", .steps = 10, .steps_per_byte = 1},
+       {.name = "reverse", .steps = 10, .steps_per_byte = 1},
+       {.name = "sub", .steps = 15},
+       {.name = "upper", .steps = 10, .steps_per_byte = 1}});
   set_functions(state, {{"rep", string_rep}});
   add_pattern_functions(state);
 }

@@ -103,7 +103,7 @@ int call_visitor(lua_State* state) {
 }
 
 int prepare_foreach(lua_State* state) {
-  look_through(state, 1);
+  unwrap_read_only_table(state, 1);
   if (!lua_isfunction(state, 2)) return 0;
   lua_settop(state, 2);
   lua_pushcclosure(state, call_visitor, 1);
@@ -113,12 +113,12 @@ int prepare_foreach(lua_State* state) {
 
 void push_table_library(lua_State* state) {
   lua_newtable(state);
-  borrow(state, LUA_TABLIBNAME,
-         {{.name = "foreach", .prepare = prepare_foreach},
-          {.name = "foreachi", .prepare = prepare_foreach},
-          {.name = "getn"},
-          {.name = "setn"},
-          {.name = "sort", .prepare = prepare_sort}});
+  wrap_stock_lua_functions(state, LUA_TABLIBNAME,
+                           {{.name = "foreach", .prepare = prepare_foreach},
+                            {.name = "foreachi", .prepare = prepare_foreach},
+                            {.name = "getn"},
+                            {.name = "setn"},
+                            {.name = "sort", .prepare = prepare_sort}});
   set_functions(state,
                 {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
 }

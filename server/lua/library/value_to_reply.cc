@@ -62,7 +62,7 @@ void write_value(lua_State* state, RespWriter& out, int depth);
 // Writes the keys, and optionally the values, of the table at the top of the Lua stack.
 void write_entries(lua_State* state, RespWriter& out, bool with_values, int depth) {
   const int table = lua_gettop(state);
-  look_through(state, table);
+  unwrap_read_only_table(state, table);
   size_t count = 0;
   for (lua_pushnil(state); lua_next(state, table); lua_pop(state, 1), ++count) spend(3 * kStepsPerElement);
   with_values ? out.map(count) : out.set(count);

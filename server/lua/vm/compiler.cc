@@ -137,7 +137,7 @@ bool compile(lua_State* state, std::string_view text, const char* chunk_name) {
   lua_gc(state, LUA_GCRESTART, 0);
   meter.allocation_steps_free = free_steps;
   if (status < 0) lua_pop(state, 1);  // After a C++ exception, the top slot is a leftover and no error value.
-  pass_on_halt(status);
+  propagate_halt(status);
   // A syntax error is also charged for unwinding the parser's stack.
   if (status != 0) spend(10 * kStepsPerChunk + std::min<uint64_t>(20 * survey.steps(), 200'000));
   return status == 0;

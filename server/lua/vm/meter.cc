@@ -28,13 +28,13 @@ void on_hook(lua_State* state, lua_Debug*) {
 
 // One instruction can read a whole string, to compare it or to make a number of it, and no hook can tell. So the
 // larger the strings may be, the more often the host gets to look at its clock.
-void note_new_block(size_t bytes) {
+void shorten_hook_interval_for_block(size_t bytes) {
   if (bytes * static_cast<size_t>(meter.instructions_per_hook) <= kStringBytesPerHook) return;
   const int instructions = std::max(static_cast<int>(kStringBytesPerHook / bytes), 4);
   if (std::exchange(meter.instructions_per_hook, instructions) != instructions) count_instructions_of(meter.running);
 }
 
-void admit_allocation(size_t growth_bytes, size_t new_bytes) {
+void reserve_memory_or_halt(size_t growth_bytes, size_t new_bytes) {
   meter.halted_in_allocation = true;
   if (growth_bytes > meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes)) halt(Halt::kNoMemory);
   if (meter.used_bytes + growth_bytes > meter.granted_bytes) {
@@ -80,7 +80,7 @@ void halt(Halt reason) {
   throw meter.halt;
 }
 
-void pass_on_halt(int status) {
+void propagate_halt(int status) {
   // A negative status is any exception that Lua did not throw. Of those, only std::bad_alloc is not a halt already.
   if (status < 0 || status == LUA_ERRMEM) halt(Halt::kNoMemory);
 }
@@ -98,8 +98,8 @@ void* reallocate(void* block, size_t old_bytes, size_t new_bytes) {
     return nullptr;
   }
   if (new_bytes > old_bytes && meter.host) {
-    admit_allocation(new_bytes - old_bytes, new_bytes);
-    if (!block) note_new_block(new_bytes);
+    reserve_memory_or_halt(new_bytes - old_bytes, new_bytes);
+    if (!block) shorten_hook_interval_for_block(new_bytes);
   }
   void* moved = block ? std::realloc(block, new_bytes) : std::malloc(new_bytes);
   // Null would make Lua exit the process if it was growing the stack of a suspended coroutine.

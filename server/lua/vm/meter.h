@@ -1,7 +1,7 @@
 // Counts the steps and the memory of the run on this thread, and ends the run when it may have no more.
 //
 // A run ends by a C++ exception that is no error of Lua, so no error handler of the script sees it. Lua catches it at
-// every protected call: whoever makes one passes the status to pass_on_halt().
+// every protected call: whoever makes one passes the status to propagate_halt().
 #pragma once
 
 #include <cstddef>
@@ -43,7 +43,7 @@ void count_instructions_of(lua_State* state);
 void collect_garbage(lua_State* state);
 
 [[noreturn]] void halt(Halt reason);
-void pass_on_halt(int status);
+void propagate_halt(int status);
 void report_steps();
 
 // Charges `steps` of work to the running script. This may end the run.

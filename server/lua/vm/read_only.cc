@@ -6,7 +6,7 @@ constexpr std::string_view kReadOnlyMessage = "Attempt to modify a readonly tabl
 
 int refuse_assignment(lua_State* state) { raise_text(state, kReadOnlyMessage); }
 
-int refuse_name(lua_State* state) {
+int raise_unknown_global(lua_State* state) {
   if (!lua_isstring(state, 2)) {
     raise_text(state, "Second argument to luaProtectedTableError must be a string or number");
   }
@@ -49,9 +49,9 @@ void set_contents(lua_State* state, int index) {
 
 void refuse_unknown_names(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"__index", refuse_name}});
+  set_functions(state, {{"__index", raise_unknown_global}});
   lua_newtable(state);
-  set_functions(state, {{"__index", refuse_name}});
+  set_functions(state, {{"__index", raise_unknown_global}});
   make_read_only(state);
   lua_setfield(state, -2, "__metatable");
   lua_setmetatable(state, -2);
@@ -63,7 +63,7 @@ bool is_read_only(lua_State* state, int index) {
   return true;
 }
 
-void look_through(lua_State* state, int index) {
+void unwrap_read_only_table(lua_State* state, int index) {
   if (push_contents(state, index)) lua_replace(state, index);
 }
 

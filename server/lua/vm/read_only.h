@@ -19,7 +19,7 @@ void refuse_unknown_names(lua_State* state);
 bool is_read_only(lua_State* state, int index);
 // Replaces a read-only table on the stack by its contents, and leaves other values alone. `index` counts from the
 // bottom. Needs two free places.
-void look_through(lua_State* state, int index);
+void unwrap_read_only_table(lua_State* state, int index);
 void check_writable(lua_State* state, int index);
 
 }  // namespace cairn::server::lua

@@ -41,7 +41,7 @@ void DataPlane::end_turn() {
 }
 
 void DataPlane::tick(Instant now) {
-  timed_writer_.look(now);
+  timed_writer_.sample_write_lateness(now);
   // Flush buffered records, so that their wait is not mistaken for a stalled disk.
   if (!storage().log_moves()) log().flush();
   range_store_.tick(now);
@@ -100,7 +100,7 @@ void DataPlane::replica_removed(Replica& replica) {
 void DataPlane::snapshot_installed(Replica& replica) {
   range_store_.snapshot_installed(replica);
   coordination_.replica_changed(replica);
-  if (!replica.shape().is_first()) ranges().shapes_changed();
+  if (!replica.shape().is_first()) ranges().descriptors_changed();
 }
 
 void DataPlane::hand_over(Replica& replica, NodeId to) {
@@ -110,7 +110,7 @@ void DataPlane::hand_over(Replica& replica, NodeId to) {
 
 void DataPlane::pass_on(CommandCall call, RangeId range, ReplyDone done) {
   if (!range_router().awaited(call.target)) return done(error_reply(kClientClosed));
-  call.target.reply_to(range_router().callback(std::move(done)));
+  call.target.reply_to(range_router().register_reply_callback(std::move(done)));
   range_router().redispatch(call, range);
 }
 

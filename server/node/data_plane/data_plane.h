@@ -66,7 +66,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void on_disconnected(NodeId peer, Channel channel, bool refused) override;
   void on_unsent(NodeId peer, Channel channel) override;
   void on_call(std::string request, Transport::CallDone done) override;
-  void take_frame(const PeerIdentity& from, SharedBytes frame);
+  void dispatch_frame(const PeerIdentity& from, SharedBytes frame);
   void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
   void on_relay_lost(NodeId from, NodeId to);
   void notify_peer_loss(const PeerLoss& loss);
@@ -79,10 +79,12 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router().deliver(target, reply); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router().redispatch(call, range); }
   void pass_on(CommandCall call, RangeId range, ReplyDone done) override;
-  void release_replicas() override { ranges().shapes_changed(); }
+  void release_replicas() override { ranges().descriptors_changed(); }
   void renew(RangeId range) override { range_store_.renew(range); }
   uint64_t import_of(KeyspaceId keyspace) override;
-  uint64_t import_for(const Replica& replica) override { return system_rows().import_watch().import_for(replica); }
+  uint64_t accepted_import_id(const Replica& replica) override {
+    return system_rows().import_watch().accepted_import_id(replica);
+  }
   void log_durable(LogPosition position) override { driver_.on_log_durable(position); }
   void tablet_flushed() override { admission_.resume(); }
 

@@ -23,11 +23,11 @@ void DataPlane::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBy
   if (loop_.stopped() || !storage().has_log() || node_.given_up(from.node)) return;
   loop_.check_for_clock_jump();
   if (is_about_commands(frame.view())) routing_.relay().came_directly(from.node);
-  take_frame(from, std::move(frame));
+  dispatch_frame(from, std::move(frame));
 }
 
 // The switch has no default, so the compiler names a kind that nobody takes. A kind of a newer build is ignored.
-void DataPlane::take_frame(const PeerIdentity& from, SharedBytes frame) {
+void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
   const std::string_view bytes = frame.view();
   RangeRouter& router = range_router();
   switch (static_cast<FrameKind>(frame_kind(bytes))) {
@@ -63,7 +63,7 @@ void DataPlane::take_frame(const PeerIdentity& from, SharedBytes frame) {
       return;
     case FrameKind::kRelay:
       if (auto arrived = routing_.relay().on_relay(from, frame); arrived && is_about_commands(arrived->inner.view()))
-        take_frame(arrived->origin, std::move(arrived->inner));
+        dispatch_frame(arrived->origin, std::move(arrived->inner));
       return;
     case FrameKind::kRelayLost:
       if (const auto lost = RelayLostFrame::decode(bytes)) on_relay_lost(from.node, lost->to);
@@ -102,7 +102,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   const auto consensus = ConsensusFrame::decode(frame);
   if (!consensus) return;
   auto message = consensus::decode_message(consensus->message);
-  Replica* replica = message ? ranges().addressed(from.node, *consensus, *message) : nullptr;
+  Replica* replica = message ? ranges().find_message_recipient(from.node, *consensus, *message) : nullptr;
   if (replica == nullptr || replica->convergent()) return;
   // Ignore a slow leader that is being deposed. Its appends may trickle in for minutes, and each would postpone the
   // election.
@@ -116,7 +116,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
   if (append != nullptr && append->prev_index.value == 0 && replica->blank())
     return snapshots().ask(*replica, from.node);
   if (append != nullptr && !append->entries.empty() && consensus->range != kSystemRange &&
-      !admission_.takes(*replica, *append)) {
+      !admission_.has_space_for_append(*replica, *append)) {
     if (replica->core().leader() == from.node && replica->core().term() == append->term) return;
     append->entries.clear();  // The empty append still tells the replica who leads.
   }

@@ -48,13 +48,13 @@ void ReplicaDriver::end_turns() {
     Replica* replica = store_.ranges().find(range);
     if (replica == nullptr) continue;
     replica->set_touched(false);
-    if (!node_.directory.with_orders().empty()) pursue_order(*replica);
+    if (!node_.directory.with_orders().empty()) drive_pending_range_change(*replica);
     // Group commit: while a log write is in progress, new writes are collected to share one entry, message and sync.
     const bool gather = store_.storage().log().writing();
     replica->end_turn(gather);
     if (gather && replica->has_unproposed()) gathering_.insert(range);
     routing_.router().follower_reads().applied(range);
-    store_.ranges().attend(*replica);
+    store_.ranges().mark_for_ticks(*replica);
     const Instant deadline = replica->next_deadline();
     Instant& known = deadline_of_.try_emplace(range, kNever).first->second;
     if (known != deadline) {
@@ -118,10 +118,10 @@ void ReplicaDriver::touch_those_with_orders() {
 }
 
 // Passes the range's pending move, split or merge to the replica, and reports its completion to the system range.
-void ReplicaDriver::pursue_order(Replica& replica) {
+void ReplicaDriver::drive_pending_range_change(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
-  if (replica.convergent() && !store_.ranges().is_named(replica, row)) return;
+  if (replica.convergent() && !store_.ranges().is_listed_in_descriptor(replica, row)) return;
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
   const bool carried_out =
@@ -142,7 +142,7 @@ void ReplicaDriver::pursue_order(Replica& replica) {
 void ReplicaDriver::expire_keys() {
   size_t left = kKeysPerTurn;
   bool more = false;
-  for (Replica* replica : store_.ranges().attended(expired_last_)) {
+  for (Replica* replica : store_.ranges().replicas_to_tick(expired_last_)) {
     if (left < kKeysAtOnce) break;
     if (!replica->expire_due(kKeysAtOnce)) continue;
     more = true;
@@ -174,10 +174,12 @@ ReplicaAdmission& ReplicaDriver::admission() { return admission_; }
 
 ConvergentRowSteps& ReplicaDriver::row_steps() { return store_.convergent().row_steps(); }
 
-void ReplicaDriver::marked(Replica& replica, uint64_t cut) { coordination_.cut_images().marked(replica, cut); }
+void ReplicaDriver::on_marker_applied(Replica& replica, uint64_t cut) {
+  coordination_.cut_images().on_marker_applied(replica, cut);
+}
 
-void ReplicaDriver::heard_of_fence(Replica& replica, LogIndex system_index) {
-  coordination_.system_rows().import_watch().heard_of_fence(replica, system_index);
+void ReplicaDriver::on_fence_seen_in_log(Replica& replica, LogIndex system_index) {
+  coordination_.system_rows().import_watch().on_fence_seen_in_log(replica, system_index);
 }
 
 void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
@@ -191,7 +193,7 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
   if (to_replica.value == 0) to_replica = store_.ranges().replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
-    for (const TracedEntry& entry : traced.sending(range, to, message))
+    for (const TracedEntry& entry : traced.record_outgoing_message(range, to, message))
       sender_.send(to, TracedEntryFrame{entry.trace, entry.range, entry.term, entry.index}.encode());
   }
   std::string frame;

@@ -59,8 +59,8 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   void status_changed(Replica& replica) override;
   void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
-  void marked(Replica& replica, uint64_t cut) override;
-  void heard_of_fence(Replica& replica, LogIndex system_index) override;
+  void on_marker_applied(Replica& replica, uint64_t cut) override;
+  void on_fence_seen_in_log(Replica& replica, LogIndex system_index) override;
   void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) override;
   void request(std::string_view encoded, const ReplyTarget& target) override { host_.request(encoded, target); }
   void event(Replica& replica, const consensus::Event& event) override;
@@ -71,7 +71,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   ConvergentRowSteps& row_steps() override;
 
  private:
-  void pursue_order(Replica& replica);
+  void drive_pending_range_change(Replica& replica);
 
   DataPlaneHost& host_;
   RangeStore& store_;

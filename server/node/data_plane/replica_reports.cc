@@ -42,16 +42,16 @@ ReplicaReports::ReplicaReports(const DataPlanePart& part, const Ranges& ranges, 
       ranges_(ranges),
       relay_(relay),
       denials_(hub.users.log),
-      traces_(part, {.own_part = [this](TraceId trace) { return own_steps(trace); },
+      traces_(part, {.own_part = [this](TraceId trace) { return local_trace_report(trace); },
                      .ask =
                          [this](TraceId trace, const std::set<NodeId>& nodes, Done done) {
-                           ask(nodes, {.range = {}, .trace = trace}, {{}, std::move(done)});
+                           request_reports(nodes, {.range = {}, .trace = trace}, {{}, std::move(done)});
                          },
                      .is_connected = [&hub](uint64_t session) { return hub.find(session) != nullptr; }}) {
   hub.tracer = &traces_;
 }
 
-std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
+std::optional<ReplicaReport> ReplicaReports::local_report(RangeId range) const {
   Replica* replica = ranges_.find(range);
   if (replica == nullptr) return std::nullopt;
   const consensus::ReplicatedLog& core = replica->core();
@@ -74,7 +74,7 @@ std::optional<ReplicaReport> ReplicaReports::own(RangeId range) const {
   return report;
 }
 
-ReplicaReport ReplicaReports::own_steps(TraceId trace) const {
+ReplicaReport ReplicaReports::local_trace_report(TraceId trace) const {
   TraceRecorder& recorder = loop_.traces();
   ReplicaReport report{.node = node_.identity.node, .role = "trace", .events = {}, .clock = loop_.now()};
   report.under_way = recorder.entries().is_under_way(trace);
@@ -95,7 +95,7 @@ ReplicaReport ReplicaReports::own_steps(TraceId trace) const {
 
 void ReplicaReports::on_traced_entry(std::string_view frame) {
   if (const auto told = TracedEntryFrame::decode(frame))
-    loop_.traces().entries().announced({told->trace, told->range, told->term, told->index});
+    loop_.traces().entries().on_entry_announced({told->trace, told->range, told->term, told->index});
 }
 
 void ReplicaReports::tick() {
@@ -120,8 +120,8 @@ std::set<NodeId> ReplicaReports::nodes_with_replica(RangeId range) const {
 
 void ReplicaReports::gather(RangeId range, Done done) {
   RangeReport found;
-  if (auto report = own(range)) found.replicas.push_back(std::move(*report));
-  ask(nodes_with_replica(range), {.range = range}, {std::move(found), std::move(done)});
+  if (auto report = local_report(range)) found.replicas.push_back(std::move(*report));
+  request_reports(nodes_with_replica(range), {.range = range}, {std::move(found), std::move(done)});
 }
 
 std::vector<ReportedDenial> ReplicaReports::own_denials() const {
@@ -138,10 +138,10 @@ void ReplicaReports::gather_denials(Done done) {
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (record.membership != Membership::kLost) nodes.insert(id);
   }
-  ask(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, std::move(done)});
+  request_reports(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, std::move(done)});
 }
 
-void ReplicaReports::ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
+void ReplicaReports::request_reports(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
   const auto gathering = std::make_shared<Gathering>(std::move(begun));
   const bool known = !question.of_denials || node_.level() >= kUsersLevel;
   for (const NodeId node : nodes) {
@@ -164,7 +164,7 @@ void ReplicaReports::on_request(NodeId from, std::string_view frame) {
   if (asked->of_denials) {
     answer.denials = own_denials();
   } else {
-    answer.report = asked->trace != 0 ? own_steps(asked->trace) : own(asked->range);
+    answer.report = asked->trace != 0 ? local_trace_report(asked->trace) : local_report(asked->range);
   }
   sender_.send(from, answer.encode());
 }

@@ -25,7 +25,7 @@ class ReplicaReports : DataPlanePart {
   // It registers its TraceCollector with `hub`.
   ReplicaReports(const DataPlanePart& part, const Ranges& ranges, const Relay& relay, SessionHub& hub);
 
-  std::optional<ReplicaReport> own(RangeId range) const;  // None: this node has no replica of the range.
+  std::optional<ReplicaReport> local_report(RangeId range) const;  // None: this node has no replica of the range.
   // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside
   // this call.
   void gather(RangeId range, Done done);
@@ -41,13 +41,13 @@ class ReplicaReports : DataPlanePart {
   struct Gathering {
     RangeReport found;
     Done done;
-    size_t awaited = 1;  // Each node that has not answered counts, and so does ask() until it returns.
+    size_t awaited = 1;  // Each node that has not answered counts, and so does request_reports() until it returns.
     void count_answer();
   };
   std::set<NodeId> nodes_with_replica(RangeId range) const;
   std::vector<ReportedDenial> own_denials() const;
-  ReplicaReport own_steps(TraceId trace) const;
-  void ask(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);
+  ReplicaReport local_trace_report(TraceId trace) const;
+  void request_reports(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);
 
   const Ranges& ranges_;
   const Relay& relay_;

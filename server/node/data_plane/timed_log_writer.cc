@@ -14,7 +14,7 @@ constexpr Duration kLateALookMax = 100 * kMillisecond, kLateAWriteMax = kSecond;
 constexpr uint64_t kWholePercent = 100;
 }  // namespace
 
-void DiskLatencyGauge::Bucket::pass(Duration time, Duration late) {
+void DiskLatencyGauge::Bucket::fill_and_leak(Duration time, Duration late) {
   level += late;
   level = std::min(level - std::min(level, time * leak_percent / kWholePercent), size);
   raised = level == size || (raised && level > 0);
@@ -31,7 +31,7 @@ void DiskLatencyGauge::ended(Instant now, bool held_the_loop) {
   write_late_ = 0;
 }
 
-void DiskLatencyGauge::look(Instant now) {
+void DiskLatencyGauge::sample_write_lateness(Instant now) {
   const Duration time = now - std::exchange(looked_at_, now);
   if (std::exchange(seen_, writing_ && now >= due_at_)) {
     write_late_ += std::min(time, kLateALookMax);
@@ -42,7 +42,7 @@ void DiskLatencyGauge::look(Instant now) {
   for (Bucket* bucket : {&slow_, &strained_}) {
     if (now >= late_at_ + kDiskIsWellAfter) bucket->level = 0;
     // A write that hangs makes the disk a slow one at once, so that it stays one for a while afterwards.
-    bucket->pass(time, write_late_ >= kWriteHangs ? bucket->size + time : late);
+    bucket->fill_and_leak(time, write_late_ >= kWriteHangs ? bucket->size + time : late);
   }
 }
 

@@ -13,12 +13,13 @@
 namespace cairn::server {
 
 // Measures the time in which writes are late. A busy loop learns late that a write has ended, which is no fault of the
-// disk. So a write counts as late only between two calls of look(), or if it has blocked the loop itself. Pure.
+// disk. So a write counts as late only between two calls of sample_write_lateness(), or if it has blocked the loop
+// itself. Pure.
 class DiskLatencyGauge {
  public:
   void began(Instant now, size_t bytes);
   void ended(Instant now, bool held_the_loop);
-  void look(Instant now);  // Call it every 50 to 100 ms.
+  void sample_write_lateness(Instant now);  // Call it every 50 to 100 ms.
   DiskPace pace() const;
 
  private:
@@ -29,16 +30,16 @@ class DiskLatencyGauge {
     uint64_t leak_percent;
     Duration level = 0;
     bool raised = false;
-    void pass(Duration time, Duration late);
+    void fill_and_leak(Duration time, Duration late);
   };
   static constexpr Duration kSlowBucket = 2 * kSecond, kStrainedBucket = 200 * kMillisecond;
   static constexpr uint64_t kSlowPercent = 10, kStrainedPercent = 2;
 
   bool writing_ = false;
-  bool seen_ = false;        // The present write was overdue at the last call of look().
+  bool seen_ = false;        // The present write was overdue at the last call of sample_write_lateness().
   Instant due_at_ = 0;       // When the present write should end, judged by its size.
   Duration write_late_ = 0;  // For how long the present write has been late.
-  Duration late_ = 0;        // For how long writes have been overdue since the last call of look().
+  Duration late_ = 0;        // For how long writes have been overdue since the last call of sample_write_lateness().
   Instant looked_at_ = 0, late_at_ = 0;
   Bucket slow_{kSlowBucket, kSlowPercent}, strained_{kStrainedBucket, kStrainedPercent};
 };
@@ -49,7 +50,7 @@ class TimedLogWriter final : public storage::DurableWriter {
   TimedLogWriter(storage::DurableWriter& writer, const Clock& clock) : writer_(writer), clock_(clock) {}
 
   void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override;
-  void look(Instant now) { state_->gauge.look(now); }
+  void sample_write_lateness(Instant now) { state_->gauge.sample_write_lateness(now); }
   DiskPace pace() const { return state_->gauge.pace(); }
 
  private:

@@ -21,7 +21,7 @@ constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks at most this
 constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
 }  // namespace
 
-bool follows_log(const Replica& leader, const consensus::PeerStatus& peer) {
+bool can_catch_up_from_log(const Replica& leader, const consensus::PeerStatus& peer) {
   return !peer.snapshotting && peer.match.next() >= leader.core().first_index();
 }
 
@@ -54,7 +54,7 @@ DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions
 void WriteAdmission::resume() {
   if (!has_memory() && has_room()) return;
   // Rotate the starting range, because the first ranges use up what the rate limit allows.
-  const std::vector<Replica*> replicas = ranges_.attended(resumed_first_);
+  const std::vector<Replica*> replicas = ranges_.replicas_to_tick(resumed_first_);
   for (Replica* replica : replicas) replica->resume_held();
   if (!replicas.empty()) resumed_first_ = replicas.front()->range();
 }
@@ -126,7 +126,7 @@ bool WriteAdmission::withholds_append(RangeId range, NodeId to, const consensus:
     own_match = peer.member.node == to ? peer.match.value : own_match;
   const auto stands_in = [&](const consensus::PeerStatus& peer) {
     const NodeId node = peer.member.node;
-    return peer.voter && node != to && node_.peer(node).reachable && follows_log(*replica, peer) &&
+    return peer.voter && node != to && node_.peer(node).reachable && can_catch_up_from_log(*replica, peer) &&
            !node_.is_damaged(node, range) && (!is_full(node) || peer.match.value > own_match + kEntriesUnderWay);
   };
   const auto copies = static_cast<size_t>(std::ranges::count_if(status.peers, stands_in)) + 1;
@@ -135,7 +135,7 @@ bool WriteAdmission::withholds_append(RangeId range, NodeId to, const consensus:
 
 // A full log still has a quarter of a segment free. That is reserved for entries that cannot commit without this
 // replica, and its last part for votes.
-bool WriteAdmission::takes(const Replica& replica, const consensus::AppendRequest& append) {
+bool WriteAdmission::has_space_for_append(const Replica& replica, const consensus::AppendRequest& append) {
   if (!has_memory()) return false;
   const storage::SharedLog& log = storage_.log();
   const bool log_has_room = log.has_room();

@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 // Whether the follower can go on from the leader's log, without a snapshot.
-bool follows_log(const Replica& leader, const consensus::PeerStatus& peer);
+bool can_catch_up_from_log(const Replica& leader, const consensus::PeerStatus& peer);
 
 class SizeLimits;
 
@@ -31,7 +31,7 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
 
   // Whether a local follower accepts these log entries. It does not if its flushes lag, or if its disk is full and the
   // other replicas can commit without it. The leader then sends the entries again.
-  bool takes(const Replica& replica, const consensus::AppendRequest& append);
+  bool has_space_for_append(const Replica& replica, const consensus::AppendRequest& append);
   // Whether a local leader should hold this message back, because the follower has no room for its log entries.
   bool withholds_append(RangeId range, NodeId to, const consensus::Message& message) const;
 

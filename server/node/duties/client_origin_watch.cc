@@ -63,7 +63,7 @@ ClientOrigins::Period ClientOriginWatch::take_period(Replica& replica) const {
   return {std::move(shares), counts.own_by_map};
 }
 
-ClientPlace ClientOriginWatch::look(Replica& replica, Watched& watched, Instant now) const {
+ClientPlace ClientOriginWatch::update_client_location(Replica& replica, Watched& watched, Instant now) const {
   if (!is_on() || replica.convergent()) {
     replica.load().origins() = {};
     watched = {ClientOrigins(), now};

@@ -32,7 +32,7 @@ class ClientOriginWatch : NodePart {
   // Begins to watch a range that this node has just come to lead, or that has split or merged.
   Watched begin(Replica& replica, Instant now) const;
   // Returns where most clients of the range are. Call it about once a second.
-  ClientPlace look(Replica& replica, Watched& watched, Instant now) const;
+  ClientPlace update_client_location(Replica& replica, Watched& watched, Instant now) const;
 
   void sample_loop(Instant now);  // Call it once a second.
   bool loop_is_full() const { return relief_.yields(); }

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-void CompactionGauge::look(Instant now, uint64_t unmerged_runs) {
+void CompactionGauge::update_lag_state(Instant now, uint64_t unmerged_runs) {
   static_assert(kRunsOfLag > storage::kUnmergedRunsWithoutDelay);
   if (CAIRN_PLANTED("compaction-lag-ignored")) return;
   if (unmerged_runs > storage::kUnmergedRunsWithoutDelay) slowed_at_ = now;

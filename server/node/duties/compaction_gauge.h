@@ -15,7 +15,7 @@ class CompactionGauge {
   static constexpr Duration kWellAfter = 10 * kSecond;
 
   // `unmerged_runs` is the count of sorted runs from storage::WritePressure.
-  void look(Instant now, uint64_t unmerged_runs);
+  void update_lag_state(Instant now, uint64_t unmerged_runs);
   bool lags() const { return lags_; }
 
  private:

@@ -185,12 +185,12 @@ void DiskKeeper::probe_quota(Instant now) {
 // flush would empty it, and the node could no longer start or delete. So it gives up at most what this claim needs.
 std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use) {
   measure();
-  if (!account_.grants(bytes, use)) return std::nullopt;
+  if (!account_.has_space_for(bytes, use)) return std::nullopt;
   TempBytes claim(use == storage::DiskUse::kOwed ? drawn_ : claimed_);
   claim.set(bytes);
   const uint64_t before = reserve_.bytes(), given_max = std::min(before, bytes + slack_bytes(state_.options));
   resize_reserve(std::max(account_.reserve_beside_claims(bytes), before - given_max));
-  if (open_) note_fullness();
+  if (open_) publish_disk_full_state();
   return claim;
 }
 
@@ -215,7 +215,7 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
 
 // Publishes whether the disk is full, and whether deletions may run. They wait only if space is about to be freed,
 // which cannot be expected of a log that has stopped shrinking.
-void DiskKeeper::note_fullness() {
+void DiskKeeper::publish_disk_full_state() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
   if (std::exchange(noted_log_bytes_, log_bytes_) > log_bytes_ || !account_.overdrawn()) log_shrank_at_ = now;
@@ -235,7 +235,7 @@ void DiskKeeper::report_space_to_storage() {
   }
   reclaims_ = data_plane_.store().space()->on_disk_status({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
-  note_fullness();
+  publish_disk_full_state();
 }
 
 // Measures held_bytes() by listing the data folders. That matters only with a disk budget, a volume size or a quota,

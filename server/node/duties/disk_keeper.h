@@ -45,7 +45,7 @@ class DiskKeeper : NodePart {
   void resize_reserve(uint64_t bytes);
   void note_refused_write();
   void probe_quota(Instant now);
-  void note_fullness();
+  void publish_disk_full_state();
   void report_space_to_storage();
   void measure_held_files(Instant now);
   uint64_t known_file_bytes() const;

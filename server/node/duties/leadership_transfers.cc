@@ -28,7 +28,7 @@ void LeadershipTransfers::hand_back() {
   const size_t most = kHandoversAtOnce + data_plane_.replicas().size() / kReplicasAHandover;
   size_t asked = 0;
   std::erase_if(handover_at_, [&](const auto& pause) { return at >= pause.second; });
-  for (Replica* replica : data_plane_.ranges().attended()) {
+  for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
     const RangeId id = replica->range();
     if (id == kSystemRange || asked >= most || !replica->leads()) continue;
     const NodeId owner = state_.directory.owner(id);

@@ -47,8 +47,8 @@ void NetworkMonitor::tick(Instant now) {
   if (!has_peers(state_)) state_.network = {};
   state_.network.update(now, link_views(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
-    state_.network.update_briefing(now, state_.identity.node,
-                                   state_.network.briefed() || all_peers_reported_links(state_));
+    state_.network.track_initial_link_reports(now, state_.identity.node,
+                                              state_.network.briefed() || all_peers_reported_links(state_));
   handle_slow_nodes(now);
   handle_faulty_links();
 }

@@ -39,8 +39,8 @@ bool is_healthy_report(const HealthReport& report) {
 
 void NodeHealthMonitor::tick(Instant now) {
   if (state_.identity.node.value == 0) return;
-  compactions_.look(now, data_plane_.store().write_pressure().unmerged_runs);
-  watch_nodes(now);
+  compactions_.update_lag_state(now, data_plane_.store().write_pressure().unmerged_runs);
+  track_reachability_changes(now);
   extend_unchanged_reports(now);
   update_disk_full_state(now);
   if (!survey_ && now >= (needs_early_report() ? own_at_ + kChangeEvery : next_survey_)) {
@@ -68,7 +68,7 @@ void NodeHealthMonitor::update_disk_full_state(Instant now) {
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
 }
 
-void NodeHealthMonitor::watch_nodes(Instant now) {
+void NodeHealthMonitor::track_reachability_changes(Instant now) {
   for (const auto& [id, record] : state_.directory.nodes()) {
     const Heard heard{state_.reaches(id), state_.peer(id).incarnation};
     const auto [at, fresh] = heard_.try_emplace(id, heard, now);
@@ -136,7 +136,7 @@ void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
           .join(survey_->feeds);
     }
   }
-  if (replica.convergent()) return survey_->led[data_plane_.convergent().copies(range)].push_back(range);
+  if (replica.convergent()) return survey_->led[data_plane_.convergent().replica_health(range)].push_back(range);
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
@@ -278,7 +278,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   peer.incarnation = from.incarnation;
   peer.reported_at = loop_.now();
   if (!delayed) {
-    state_.time.heard(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
+    state_.time.record_peer_time(from.node, report->wall_ms, env_.clock->wall_ms(), loop_.now());
     // Take no clock sample just after startup: the report may have been delayed on a link that is not yet known as
     // slow.
     if (state_.network.has_judged(from.node))
@@ -387,8 +387,8 @@ void NodeHealthMonitor::refuse_writes_without_space() {
     if (with_room < reachable && replica->leads()) {
       for (const consensus::PeerStatus& peer : replica->core().status().peers) {
         const NodeId node = peer.member.node;
-        const bool waits =
-            peer.snapshotting || state_.is_damaged(node, id) || (peer.match.value != 0 && !follows_log(*replica, peer));
+        const bool waits = peer.snapshotting || state_.is_damaged(node, id) ||
+                           (peer.match.value != 0 && !can_catch_up_from_log(*replica, peer));
         if (peer.voter && waits && state_.peer(node).reachable && std::ranges::find(full, node) == full.end())
           --with_room;
       }

@@ -88,7 +88,7 @@ class NodeHealthMonitor : NodePart {
 
   const Peer* peer_with_valid_report(
       NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
-  void watch_nodes(Instant now);
+  void track_reachability_changes(Instant now);
   bool needs_early_report() const;
   uint64_t topology_changes() const;
   bool may_skip_survey(Instant now) const;

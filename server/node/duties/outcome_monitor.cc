@@ -27,7 +27,7 @@ uint64_t OutcomeMonitor::failed_commands() const { return data_plane_.router().h
 bool OutcomeMonitor::commits_stall(Instant now) {
   std::map<RangeId, Waiting> waiting;
   bool stall = false;
-  for (Replica* replica : data_plane_.ranges().attended()) {
+  for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
     const consensus::ReplicatedLog& core = replica->core();
     const TransactionParticipant* participant = replica->participant();
     const bool holds_writes = participant != nullptr && participant->write_holder() != 0;

@@ -53,16 +53,17 @@ void PlannerDriver::run_next_step() {
   PlannerFacts known = facts();
   known.group0 = &group0;
   if (const auto checked = std::exchange(checked_, {}); checked && checked->term == group0.term) {
-    DirectoryChange change = conclude_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
+    DirectoryChange change =
+        advance_or_drop_prefix_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
     if (!change.empty()) return write(planner_.rows_of(std::move(change), known));
   }
-  check_rule();
+  search_keys_for_prefix_rule();
   PlannedStep step = planner_.next(known);
   if (auto* rows = std::get_if<SystemRows>(&step)) return write(std::move(*rows));
   if (!requests_.empty()) {
     const auto [request, target] = requests_.front();
     requests_.pop_front();
-    serve(request, target, known);
+    plan_and_commit_request(request, target, known);
     schedule_next_step();
   }
   if (auto* change = std::get_if<consensus::ChangeConfig>(&step)) replica->step(std::move(*change));
@@ -70,7 +71,7 @@ void PlannerDriver::run_next_step() {
 }
 
 // Searches for existing keys with the prefix of a new rule. After an error, a later call searches again.
-void PlannerDriver::check_rule() {
+void PlannerDriver::search_keys_for_prefix_rule() {
   const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
   if (!due) return;
   checking_ = true;
@@ -97,7 +98,7 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
   if (!request) return router.deliver(target, "-ERR the leader of the system range does not know this request\r\n");
   schedule_next_step();
   if (request->kind == Request::Kind::kCarriedOut) {
-    planner_.carried_out(*request);
+    planner_.record_order_completion(*request);
     return router.deliver(target, "+OK\r\n");
   }
   if (request->kind == Request::Kind::kSurvivors) {
@@ -109,8 +110,9 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
   requests_.emplace_back(*request, target);
 }
 
-void PlannerDriver::serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts) {
-  Result<DirectoryChange> granted = grant(request, facts);
+void PlannerDriver::plan_and_commit_request(const Request& request, const ReplyTarget& target,
+                                            const PlannerFacts& facts) {
+  Result<DirectoryChange> granted = plan_operator_request(request, facts);
   const auto answer = [this, target, reply = reply_of(granted)](bool written) {
     data_plane_.range_router().deliver(target, written ? reply : kOutcomeUnknown);
   };
@@ -193,7 +195,8 @@ void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
     if (written) schedule_next_step();
     if (done) done(written);
   };
-  data_plane_.system_replica()->write(effects, {data_plane_.range_router().callback(std::move(answered))});
+  data_plane_.system_replica()->write(effects,
+                                      {data_plane_.range_router().register_reply_callback(std::move(answered))});
   for (const std::string& event : step.events) loop_.note(LogLevel::kInfo, event);
 }
 

@@ -34,10 +34,10 @@ class PlannerDriver : NodePart {
 
  private:
   void track_unreachable_nodes();
-  void check_rule();
+  void search_keys_for_prefix_rule();
   void run_next_step();
   void schedule_next_step();
-  void serve(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
+  void plan_and_commit_request(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
 
   const NodeHealthMonitor& health_;
   const RangeStatsReporter& reports_;

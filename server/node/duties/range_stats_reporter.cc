@@ -61,7 +61,7 @@ void RangeStatsReporter::tick(Instant now) {
     tally_at_ = now + kTallyEvery;
     frame.transactions = take_tallies();
   }
-  for (Replica* replica : data_plane_.ranges().attended()) {
+  for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
     if (replica->range() != kSystemRange && replica->leads()) measure(*replica, now, frame.ranges);
   }
   const bool all = now >= tell_all_at_;
@@ -159,7 +159,7 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
   RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
   anew ? inherit_rates(shape, facts) : measure_rates(replica, known, now, facts);
   if (anew) known.clients = clients_.begin(replica, now);
-  facts.clients = clients_.look(replica, known.clients, now);
+  facts.clients = clients_.update_client_location(replica, known.clients, now);
   facts.healthy = healthy(replica);
   const NodeOptions& options = state_.options;
   known.hot_since = !anew && facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
@@ -186,7 +186,7 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
 
 bool RangeStatsReporter::healthy(const Replica& replica) const {
   if (replica.convergent()) {
-    const auto copies = data_plane_.convergent().copies(replica.range());
+    const auto copies = data_plane_.convergent().replica_health(replica.range());
     return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
   }
   const consensus::Status status = replica.core().status();

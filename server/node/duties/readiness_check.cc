@@ -79,7 +79,7 @@ std::string unreached_nodes_text(const NodeState& state) {
 void ReadinessCheck::tick(Instant now) {
   if (!awaits_leaders_) return;
   const size_t leaderless = count_leaderless();
-  if (awaits_until_ == 0 || !unfinished_start().empty() || !lack_of_service().empty()) {
+  if (awaits_until_ == 0 || !unfinished_start().empty() || !why_ranges_are_unserved().empty()) {
     awaits_until_ = now + kFirstLeadersAwaited;
   } else {
     awaits_leaders_ = leaderless > 0 && now < awaits_until_;
@@ -87,13 +87,13 @@ void ReadinessCheck::tick(Instant now) {
 }
 
 std::string ReadinessCheck::obstacle() const {
-  if (std::string why = own_fault(); !why.empty()) return why;
-  if (std::string why = lack_of_service(); !why.empty()) return why;
+  if (std::string why = local_problem(); !why.empty()) return why;
+  if (std::string why = why_ranges_are_unserved(); !why.empty()) return why;
   return awaits_leaders_ ? leaderless_text(count_leaderless()) : expired_certificate();
 }
 
 std::string ReadinessCheck::obstacle_to_any_range() const {
-  if (std::string why = own_fault(); !why.empty()) return why;
+  if (std::string why = local_problem(); !why.empty()) return why;
   return leaderless_text(count_leaderless());
 }
 
@@ -125,7 +125,7 @@ std::string ReadinessCheck::unfinished_start() const {
 
 // Returns a problem of this node alone. NetworkDiagnosis blames a node only while most nodes are healthy, so this never
 // makes all nodes unready for a network fault.
-std::string ReadinessCheck::own_fault() const {
+std::string ReadinessCheck::local_problem() const {
   if (state_.draining) return "draining";
   if (std::string why = unfinished_start(); !why.empty()) return why;
   switch (state_.network.of(state_.identity.node)) {
@@ -144,7 +144,7 @@ size_t ReadinessCheck::count_leaderless() const {
 
 // Only the ranges with clients' keys count, because those are served without the system range. On a healthy node the
 // first range decides.
-std::string ReadinessCheck::lack_of_service() const {
+std::string ReadinessCheck::why_ranges_are_unserved() const {
   const NodeCounts nodes = count_nodes(state_);
   std::map<KeyspaceId, KeyspaceService> keyspaces;
   for (const auto& [id, range] : state_.directory.ranges()) {

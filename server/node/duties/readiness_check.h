@@ -26,9 +26,9 @@ class ReadinessCheck : NodePart {
 
  private:
   std::string unfinished_start() const;
-  std::string own_fault() const;
+  std::string local_problem() const;
   size_t count_leaderless() const;
-  std::string lack_of_service() const;
+  std::string why_ranges_are_unserved() const;
   std::string leaderless_text(size_t leaderless) const;
 
   const NodeHealthMonitor& health_;

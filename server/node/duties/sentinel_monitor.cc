@@ -80,7 +80,7 @@ void SentinelMonitor::refresh_record(Instant now) {
   } else if (now - last_tick_ > kLongStall || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
     lost_contact_at_ = master_seen_at_ = now;
   } else if (refreshed_at_ <= lost_contact_at_ && !std::exchange(is_refreshing_, true)) {
-    data_plane_.system_rows().learn_keyspaces([this, now](std::string_view) {
+    data_plane_.system_rows().refresh_keyspaces([this, now](std::string_view) {
       is_refreshing_ = false;
       refreshed_at_ = now;
     });

@@ -41,7 +41,7 @@ Result<void> BootstrapCheck::create_cluster() {
 void BootstrapCheck::poll_join_addresses() {
   const std::set<std::string> addresses(state_.options.join.begin(), state_.options.join.end());
   const auto round = std::make_shared<Round>();
-  const auto all = std::make_shared<WaitGroup>([this, round](bool /*ok*/) { decide(*round); });
+  const auto all = std::make_shared<WaitGroup>([this, round](bool /*ok*/) { join_or_create_cluster(*round); });
   for (const std::string& address : addresses) {
     all->begin();
     joining_.who_is_at(address, [all, round, address](const std::optional<LifeReplyFrame>& reply) {
@@ -53,7 +53,7 @@ void BootstrapCheck::poll_join_addresses() {
   all->end(true);
 }
 
-void BootstrapCheck::decide(const Round& round) {
+void BootstrapCheck::join_or_create_cluster(const Round& round) {
   if (!round.member.empty()) {
     loop_.note(LogLevel::kInfo, fmt::format("{} is a member of a cluster: this node joins it", round.member));
     return joining_.ask(0);
@@ -73,7 +73,7 @@ void BootstrapCheck::decide(const Round& round) {
 
 // A caller without a cluster id is also about to create a cluster. Of two such nodes, the one with the lower uuid does
 // so.
-void BootstrapCheck::asked_by(const LifeFrame& frame) {
+void BootstrapCheck::yield_to_competing_founder(const LifeFrame& frame) {
   if (frame.cluster.empty() && frame.uuid < state_.identity.uuid) yields_until_ = loop_.now() + kFounderYields;
 }
 

@@ -23,7 +23,7 @@ class BootstrapCheck : NodePart {
   // Without --join the node creates a cluster at once. Otherwise it asks those nodes first: it joins if one is a member
   // of a cluster, and creates one when all say that they are not.
   Result<void> begin();
-  void asked_by(const LifeFrame& frame);
+  void yield_to_competing_founder(const LifeFrame& frame);
   // Reports that a node of another cluster expects its member `wanted` at this address. If this node has just created a
   // cluster, it stops, because it is probably that member with a lost disk.
   void claimed(const std::string& cluster, NodeId caller, NodeId wanted);
@@ -35,7 +35,7 @@ class BootstrapCheck : NodePart {
   };
   Result<void> create_cluster();
   void poll_join_addresses();
-  void decide(const Round& round);
+  void join_or_create_cluster(const Round& round);
   std::string claim_path() const;
 
   ClusterJoin& joining_;

@@ -32,7 +32,7 @@ std::string refusal_frame(std::string cluster, std::string why) {
 
 // Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
 // the name that it asks for, unless it already has that name with its number appended.
-NodeRecord record_after(const JoinFrame& frame, const Directory& directory) {
+NodeRecord node_record_after_join(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
@@ -180,7 +180,7 @@ void ClusterJoin::finalize_restored_name() {
     return;
   }
   copy_settled_ = true;
-  if (const auto done = forget_original(*env_.fs, state_.options.data_dir); !done)
+  if (const auto done = remove_original_cluster_id(*env_.fs, state_.options.data_dir); !done)
     loop_.note(LogLevel::kWarn, to_string(done.error()));
 }
 
@@ -360,7 +360,7 @@ void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord&
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   const std::string old = known.addresses.peer;
   who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
-    if (now && now->uuid != frame.uuid) return (*answer)(address_taken(frame, *now));
+    if (now && now->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *now));
     who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
       const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
       // One process may answer at both addresses, such as an IP address and a host name.
@@ -383,7 +383,7 @@ void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord&
 void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
-    if (there && there->uuid != frame.uuid) return (*answer)(address_taken(frame, *there));
+    if (there && there->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *there));
     // The first release does not answer this identity check. It can join only at the first format level, where it
     // replaces no member.
     if (there || state_.directory.level() < kRejoinLevel) return answer_join(frame, std::move(*answer), true);
@@ -395,7 +395,7 @@ void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallD
 
 // The recorded address of another member is refused permanently. Any other conflict may be retried, because a DNS name
 // may still point to its previous machine.
-Result<std::string> ClusterJoin::address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const {
+Result<std::string> ClusterJoin::address_conflict_reply(const JoinFrame& frame, const LifeReplyFrame& there) const {
   const NodeRecord* owner = state_.directory.node_by_uuid(there.uuid);
   if (owner == nullptr || owner->addresses.peer != frame.addresses.peer) {
     return Error{ErrorCode::kUnavailable,
@@ -436,19 +436,19 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
     return done(refusal_frame({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
     return done(refusal_frame({}, std::string(kNameClusterPort)));
-  NodeRecord record = record_after(frame, state_.directory);
+  NodeRecord record = node_record_after_join(frame, state_.directory);
   if (known != nullptr && known->encode() == record.encode()) return done(acceptance_reply(known->id));
   if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
   if (known == nullptr && !called_back) return verify_joiner_address(frame, std::move(done));
   // Joins are recorded one at a time, so that a retry cannot add the node twice.
   if (planner_.writing()) return done(redirect_reply());
-  admit(std::move(record), std::move(done));
+  write_member_record(std::move(record), std::move(done));
 }
 
 // Records the node in the system range. A new node at the address of an existing member replaces it, on the assumption
 // that the member has lost its disk.
-void ClusterJoin::admit(NodeRecord record, Transport::CallDone done) {
+void ClusterJoin::write_member_record(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;
   const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;

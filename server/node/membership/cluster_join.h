@@ -77,7 +77,7 @@ class ClusterJoin : NodePart {
   bool announces_name() const;          // Whether the present cluster level can record its name and internal addresses.
   void announce_addresses();
   bool hears_the_cluster() const;
-  void admit(NodeRecord record, Transport::CallDone done);
+  void write_member_record(NodeRecord record, Transport::CallDone done);
   std::string acceptance_reply(NodeId node) const;
   void record_level();
   void finalize_restored_name();
@@ -90,7 +90,7 @@ class ClusterJoin : NodePart {
   void answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back = false);
   void verify_joiner_address(const JoinFrame& frame, Transport::CallDone done);
   // The answer to a joining node if another node, `there`, has answered at the address that it names.
-  Result<std::string> address_taken(const JoinFrame& frame, const LifeReplyFrame& there) const;
+  Result<std::string> address_conflict_reply(const JoinFrame& frame, const LifeReplyFrame& there) const;
   std::string redirect_reply() const;
 
   // cluster_join_addresses.cc
@@ -98,8 +98,8 @@ class ClusterJoin : NodePart {
   void check_addresses();  // Checks each recorded peer address that differs from the one in use.
   void probe_new_address(NodeId node, const std::string& address, NamedBy named_by);
   void switch_address(NodeId node, const std::string& address);  // From now on the node is called at this address.
-  bool recorded(NodeId node) const;  // Whether the system range has a peer address for the node.
-  void found_peers();
+  bool has_recorded_address(NodeId node) const;  // Whether the system range has a peer address for the node.
+  void save_and_apply_peer_hints();
   void save_hints();
   PeerHint& hint(NodeId node);
 

@@ -23,11 +23,12 @@ void ClusterJoin::learn_peer_addresses(const JoinReplyFrame& answer) {
   bool news = false;
   for (const auto& [id, address] : answer.peers) {
     probe_new_address(id, address, NamedBy::kOthers);
-    if (id == state_.identity.node || address.empty() || recorded(id) || !hint(id).address.empty()) continue;
+    if (id == state_.identity.node || address.empty() || has_recorded_address(id) || !hint(id).address.empty())
+      continue;
     hint(id).address = address;
     news = true;
   }
-  if (news) found_peers();
+  if (news) save_and_apply_peer_hints();
 }
 
 void ClusterJoin::check_addresses() {
@@ -67,22 +68,22 @@ void ClusterJoin::probe_new_address(NodeId node, const std::string& address, Nam
 
 void ClusterJoin::switch_address(NodeId node, const std::string& address) {
   loop_.note(LogLevel::kInfo, fmt::format("node {} has moved from {} to {}", node.value, hint(node).address, address));
-  if (recorded(node)) {
+  if (has_recorded_address(node)) {
     const NodeAddresses& old = state_.directory.nodes().at(node).addresses;
     announced_[node] = {old.peer, old};
     announced_[node].addresses.peer = address;
   }
   hint(node).address = address;
   move_unsaved_ = true;
-  found_peers();
+  save_and_apply_peer_hints();
 }
 
-bool ClusterJoin::recorded(NodeId node) const {
+bool ClusterJoin::has_recorded_address(NodeId node) const {
   const auto record = state_.directory.nodes().find(node);
   return record != state_.directory.nodes().end() && !record->second.addresses.peer.empty();
 }
 
-void ClusterJoin::found_peers() {
+void ClusterJoin::save_and_apply_peer_hints() {
   save_hints();
   update_peers();
 }

@@ -105,7 +105,7 @@ void ClusterJoin::refuse_start(const Error& why, Incarnation outlived) {
 
 void ClusterJoin::serve_incarnation_query(const LifeFrame& frame, Transport::CallDone done) {
   const Identity& self = state_.identity;
-  bootstrap_check_.asked_by(frame);
+  bootstrap_check_.yield_to_competing_founder(frame);
   LifeReplyFrame reply{{}, self.uuid, self.cluster, self.node, life_};
   const bool member = frame.cluster == self.cluster && !self.cluster.empty() && frame.node.value != 0;
   if (member && state_.given_up(frame.node)) {
@@ -133,8 +133,8 @@ bool ClusterJoin::record_incarnation(const LifeFrame& frame) {
   if (PeerHint& known = hint(frame.node); frame.life != known.life) {
     known.incarnation = frame.incarnation;
     known.life = frame.life;
-    if (known.address.empty() && !recorded(frame.node)) known.address = frame.address;
-    found_peers();
+    if (known.address.empty() && !has_recorded_address(frame.node)) known.address = frame.address;
+    save_and_apply_peer_hints();
   }
   probe_new_address(frame.node, frame.address, NamedBy::kItself);
   const std::string& address = hint(frame.node).address;

@@ -29,7 +29,7 @@ SurvivingReplica survivor_of(const Replica& replica, NodeId self) {
 
 // Returns the directory with all entries of the local log applied, committed or not. A node that restarted without a
 // leader does not know its commit index, so its applied state may be far behind.
-Directory with_whole_log(Directory directory, const Replica& system) {
+Directory with_unapplied_log_entries(Directory directory, const Replica& system) {
   for (LogIndex index = system.applied().next(); const consensus::Entry* entry = system.core().held_entry(index);
        index = index.next()) {
     if (entry->type != consensus::EntryType::kData) continue;
@@ -51,7 +51,7 @@ Result<Losses> QuorumLossRecovery::losses(const std::set<NodeId>& lost) const {
   std::optional<Directory> directory;
   if (state_.directory_loaded) {
     facts.group0 = &group0.emplace(data_plane_.system_replica()->core().status());
-    facts.directory = &directory.emplace(with_whole_log(state_.directory, *data_plane_.system_replica()));
+    facts.directory = &directory.emplace(with_unapplied_log_entries(state_.directory, *data_plane_.system_replica()));
   }
   std::set<NodeId> all = state_.identity.given_up;
   all.insert(lost.begin(), lost.end());
@@ -71,11 +71,11 @@ Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
   return {};
 }
 
-bool QuorumLossRecovery::recovers() const {
+bool QuorumLossRecovery::is_recovery_pending() const {
   const std::set<NodeId>& given_up = state_.identity.given_up;
   if (given_up.empty() || !state_.directory_loaded) return false;
   if (state_.directory.cluster()) return recovery_is_due(given_up, state_.directory);
-  return recovery_is_due(given_up, with_whole_log(state_.directory, *data_plane_.system_replica()));
+  return recovery_is_due(given_up, with_unapplied_log_entries(state_.directory, *data_plane_.system_replica()));
 }
 
 void QuorumLossRecovery::tick(Instant now) {

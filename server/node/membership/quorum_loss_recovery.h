@@ -20,7 +20,7 @@ class QuorumLossRecovery : NodePart {
   // Declares the nodes lost permanently. Requires: losses() has no objection.
   Result<void> give_up(const std::set<NodeId>& lost);
   // Whether the operator has declared nodes lost on this node, and the cluster's metadata does not record that yet.
-  bool recovers() const;
+  bool is_recovery_pending() const;
   void tick(Instant now);
 
  private:

@@ -31,7 +31,8 @@ std::string original_path(const std::string& data_dir) { return storage::join_pa
 
 // Returns the id of the cluster in which the data directory last ran. It is saved in the file ORIGINAL, because
 // IDENTITY gets the id of the restored cluster.
-Result<std::string> keep_original(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
+Result<std::string> save_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir,
+                                             const Identity& identity) {
   const std::string path = original_path(data_dir);
   CAIRN_TRY(const bool exists, fs.exists(path));
   if (!exists) {
@@ -47,7 +48,7 @@ Result<std::string> keep_original(storage::FileSystem& fs, const std::string& da
 
 }  // namespace
 
-Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir) {
+Result<void> remove_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir) {
   CAIRN_TRY(const bool exists, fs.exists(original_path(data_dir)));
   if (!exists) return {};
   CAIRN_TRY_VOID(fs.remove(original_path(data_dir)));
@@ -71,7 +72,7 @@ Error outdated_directory_error(const std::string& data_dir, const Identity& iden
                       data_dir, identity.node.value)};
 }
 
-std::string copy_cluster_id(std::string_view cluster, std::string_view name) {
+std::string derive_restored_cluster_id(std::string_view cluster, std::string_view name) {
   const std::string text = fmt::format("{}/{}", to_hex(cluster), name);
   std::string id;
   for (uint64_t seed : {1, 2}) {
@@ -107,9 +108,9 @@ Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& da
   // Clear the peer addresses first. After a crash in between, the restored node would otherwise dial the original
   // cluster.
   CAIRN_TRY_VOID(save_peers(fs, data_dir, {}));
-  CAIRN_TRY(const std::string original, keep_original(fs, data_dir, copy.identity));
+  CAIRN_TRY(const std::string original, save_original_cluster_id(fs, data_dir, copy.identity));
   if (original != copy.identity.cluster) copy.corrected = copy.identity.copy;
-  copy.identity.cluster = copy_cluster_id(original, name);
+  copy.identity.cluster = derive_restored_cluster_id(original, name);
   copy.identity.copy = name;
   copy.identity.address.clear();
   copy.identity.outlived = {};

@@ -18,7 +18,7 @@ inline constexpr std::string_view kCopyAdvice =
 Error outdated_directory_error(const std::string& data_dir, const Identity& identity);
 
 // The cluster id for the copy `name` of a cluster. Every node computes the same id without asking the others.
-std::string copy_cluster_id(std::string_view cluster, std::string_view name);
+std::string derive_restored_cluster_id(std::string_view cluster, std::string_view name);
 
 struct RestoredCopy {
   Identity identity;
@@ -31,7 +31,7 @@ struct RestoredCopy {
 Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name);
 // Makes the name of a restored cluster final. It is called once this data directory has run as a member of that
 // cluster.
-Result<void> forget_original(storage::FileSystem& fs, const std::string& data_dir);
+Result<void> remove_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir);
 // Advice for a restored copy that meets a node of another cluster.
 std::string mistyped_name_advice(const Identity& identity);
 

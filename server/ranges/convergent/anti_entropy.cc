@@ -20,12 +20,12 @@ constexpr Duration kFillRoundPause = 100 * kMillisecond;
 constexpr Duration kWaitsForAll = 10 * kSecond;
 }  // namespace
 
-bool AntiEntropy::has_copied(RangeId range, uint64_t epoch) const {
+bool AntiEntropy::has_copied_former_replicas(RangeId range, uint64_t epoch) const {
   const auto known = known_.find(range);
   return known != known_.end() && known->second.copied_epoch == epoch;
 }
 
-bool AntiEntropy::lags(RangeId range, NodeId peer) const {
+bool AntiEntropy::is_peer_incomplete(RangeId range, NodeId peer) const {
   const auto known = known_.find(range);
   if (known == known_.end()) return false;
   const auto other = known->second.peers.find(peer);
@@ -40,7 +40,7 @@ bool AntiEntropy::has_compared_for(RangeId range, NodeId peer, Duration time) co
          other->second.last_compared >= other->second.first_compared + time;
 }
 
-void AntiEntropy::met(NodeId peer) {
+void AntiEntropy::on_peer_connected(NodeId peer) {
   for (auto& [id, known] : known_) {
     const auto other = known.peers.find(peer);
     if (other == known.peers.end()) continue;
@@ -69,7 +69,7 @@ void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   }
   const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
   const bool fills = copies || !range.copy->filled();
-  if (fills && has_fetched_enough(range, known)) return finish_filling(range, known);
+  if (fills && has_fetched_enough(range, known)) return finish_initial_sync(range, known);
   // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
@@ -90,7 +90,7 @@ void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
           CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
           --sessions_;
           const auto known = known_.find(id);
-          const ConvergentReplica* copy = ranges_.copy_of(id);
+          const ConvergentReplica* copy = ranges_.local_replica_of(id);
           if (known == known_.end() || copy == nullptr) return;
           Peer& peer = known->second.peers[node];
           peer.busy = false;
@@ -129,13 +129,13 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 
-void AntiEntropy::finish_filling(ConvergentRange& range, Known& known) {
+void AntiEntropy::finish_initial_sync(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
   if (!range.copy->filled()) {
     loop_.note(LogLevel::kInfo, range.id, "the replica has received all data");
     ranges_.record(range.id, {EventKind::kFilled});
   }
-  range.copy->set_filled([this, id = range.id, epoch = known.epoch](std::string_view error) {
+  range.copy->mark_initial_sync_done([this, id = range.id, epoch = known.epoch](std::string_view error) {
     const auto still = known_.find(id);
     if (still == known_.end()) return;
     still->second.concluding = false;

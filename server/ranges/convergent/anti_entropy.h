@@ -19,9 +19,9 @@ class AntiEntropy : DataPlanePart {
       : DataPlanePart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
   void tick();
-  void met(NodeId peer);  // The peer is reachable again, so its replicas are compared at once.
+  void on_peer_connected(NodeId peer);  // The peer is reachable again, so its replicas are compared at once.
   void forget(RangeId range) { known_.erase(range); }
-  void serve(ConvergentRange& range, const Note& request, const Source& source);
+  void handle_peer_request(ConvergentRange& range, const Note& request, const Source& source);
 
   // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica was
   // complete, and not a new or corrupt one that still has to copy rows.
@@ -29,9 +29,9 @@ class AntiEntropy : DataPlanePart {
   void fetch_all(RangeId range, NodeId peer, Fetched done) { start(range, peer, true, std::move(done)); }
 
   // Whether the local replica has copied the rows of the range's former replicas, for the membership change `epoch`.
-  bool has_copied(RangeId range, uint64_t epoch) const;
+  bool has_copied_former_replicas(RangeId range, uint64_t epoch) const;
   // Whether the peer's replica was still incomplete (new or corrupt) at the last comparison.
-  bool lags(RangeId range, NodeId peer) const;
+  bool is_peer_incomplete(RangeId range, NodeId peer) const;
   // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
   bool has_compared_for(RangeId range, NodeId peer, Duration time) const;
 
@@ -79,13 +79,13 @@ class AntiEntropy : DataPlanePart {
   void start_due_comparison(ConvergentRange& range);
   void compare(ConvergentRange& range, NodeId node, bool thorough);
   bool has_fetched_enough(const ConvergentRange& range, const Known& known) const;
-  void finish_filling(ConvergentRange& range, Known& known);
+  void finish_initial_sync(ConvergentRange& range, Known& known);
 
   void start(RangeId id, NodeId peer, bool thorough, Fetched done);
   // Returns null if the local replica has started over, or the range's replica set has changed, since the comparison
   // began.
   ConvergentRange* range_of(const Session& session);
-  void ask(const SessionPointer& session, Note request, Next next);
+  void send_request(const SessionPointer& session, Note request, Next next);
   void on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
   void on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
   void on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);

@@ -26,7 +26,7 @@ void for_each_leaf(uint64_t branches, Visit visit) {
 
 // During a move, a replica serves as a source only once it has applied the move's descriptor. From then on it refuses
 // writes that bypass the new replicas.
-void AntiEntropy::serve(ConvergentRange& range, const Note& request, const Source& source) {
+void AntiEntropy::handle_peer_request(ConvergentRange& range, const Note& request, const Source& source) {
   ConvergentReplica& copy = *range.copy;
   const bool fenced = source.epoch % 2 == 1 || 2 * copy.descriptor_serial() >= source.epoch;
   const size_t first = request.number / (Tree::kLeaves + 1), end = request.number % (Tree::kLeaves + 1);
@@ -60,7 +60,8 @@ void AntiEntropy::start(RangeId id, NodeId peer, bool thorough, Fetched done) {
   if (range == nullptr || !range->copy || !range->copy->surveyed()) return done(false, false);
   const auto session = std::make_shared<Session>(
       Session{id, peer, thorough, std::move(done), range->copy->actor(), range->replicas.epoch});
-  ask(session, {.kind = Note::Kind::kBranches, .number = range->copy->tree().root()}, &AntiEntropy::on_branches);
+  send_request(session, {.kind = Note::Kind::kBranches, .number = range->copy->tree().root()},
+               &AntiEntropy::on_branches);
 }
 
 ConvergentRange* AntiEntropy::range_of(const Session& session) {
@@ -70,7 +71,7 @@ ConvergentRange* AntiEntropy::range_of(const Session& session) {
   return same ? range : nullptr;
 }
 
-void AntiEntropy::ask(const SessionPointer& session, Note request, Next next) {
+void AntiEntropy::send_request(const SessionPointer& session, Note request, Next next) {
   request.range = session->range;
   request.epoch = session->epoch;
   const auto answered = [this, session, next](const Note& answer, const Source& source) {
@@ -88,7 +89,7 @@ void AntiEntropy::on_branches(const SessionPointer& session, ConvergentRange& ra
   for (size_t branch = 0; answer.kind == Note::Kind::kDone && branch < Tree::kFanOut; ++branch)
     session->branches |= uint64_t{in.u64() != range.copy->tree().branch(branch) ? 1U : 0U} << branch;
   if (session->branches == 0) return on_leaves(session, range, {}, source);
-  ask(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaves);
+  send_request(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaves);
 }
 
 void AntiEntropy::on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer,
@@ -123,7 +124,8 @@ void AntiEntropy::ask_rows(const SessionPointer& session) {
       if (session->leaves[leaf]) session->end = leaf + 1;
     }
   }
-  ask(session,
+  send_request(
+      session,
       {.kind = Note::Kind::kRows, .number = session->first * (Tree::kLeaves + 1) + session->end, .key = session->after},
       &AntiEntropy::on_rows);
 }

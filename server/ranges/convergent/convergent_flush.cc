@@ -33,7 +33,7 @@ void ConvergentFlush::start() {
 }
 
 void ConvergentFlush::delete_from(std::string after) {
-  ConvergentReplica* copy = ranges_.copy_of(range_);
+  ConvergentReplica* copy = ranges_.local_replica_of(range_);
   if (copy == nullptr) return end(false);
   copy->page(0, consensus::MerkleTree::kLeaves, std::move(after),
              [self = shared_from_this()](bool ok, const KeyRows& rows, std::string next) {

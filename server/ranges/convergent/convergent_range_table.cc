@@ -30,7 +30,7 @@ bool ConvergentRange::takes_minority_writes() const {
   return chosen->write_quorum != 0 && 2 * size_t{chosen->write_quorum} <= replicas.present.size();
 }
 
-bool ConvergentRange::admits(const Source& source) const {
+bool ConvergentRange::accepts_rows_from(const Source& source) const {
   if (source.epoch < std::max(replicas.first_epoch(), copy ? copy->purged_epoch() : 0)) return false;
   const auto fence = purged_before.find(source.node);
   return fence == purged_before.end() || source.mark >= fence->second;
@@ -48,8 +48,8 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
       if (one.newest != 0) put_bytes(result->richer, key);
       all->end(one.taken);
     };
-    range.copy->merge(
-        {rows[i].first, std::move(rows[i].second), [&range, source] { return range.admits(source); }, merged});
+    range.copy->merge({rows[i].first, std::move(rows[i].second),
+                       [&range, source] { return range.accepts_rows_from(source); }, merged});
   }
   all->end(range.copy != nullptr);
 }
@@ -94,7 +94,7 @@ ConvergentRange* ConvergentRangeTable::find(RangeId id) {
   return &range;
 }
 
-ConvergentReplica* ConvergentRangeTable::copy_of(RangeId id) {
+ConvergentReplica* ConvergentRangeTable::local_replica_of(RangeId id) {
   const auto found = ranges_.find(id);
   return found == ranges_.end() ? nullptr : found->second.copy.get();
 }
@@ -127,7 +127,7 @@ void ConvergentRangeTable::tick() {
 // ---- quorums ----
 
 void ConvergentRangeTable::record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
-  if (const ConvergentReplica* copy = copy_of(id)) copy->replica().log_driver().record(event, count);
+  if (const ConvergentReplica* copy = local_replica_of(id)) copy->replica().log_driver().record(event, count);
 }
 
 bool ConvergentRangeTable::in_other_site(RangeId id, NodeId node) const {
@@ -169,7 +169,7 @@ Quorum ConvergentRangeTable::quorum(const ConvergentRange& range, Consistency le
   }
 }
 
-Quorum::Nodes ConvergentRangeTable::reached(const ConvergentRange& range) const {
+Quorum::Nodes ConvergentRangeTable::reachable_replicas(const ConvergentRange& range) const {
   Quorum::Nodes nodes = 0;
   for (const NodeId node : range.replicas.all) nodes |= exchange_.reaches(node) ? bit_of(range.replicas, node) : 0;
   return nodes;
@@ -209,18 +209,18 @@ bool ConvergentRangeTable::is_considered_lost(const ConvergentRange& range, Node
 
 // ---- origins ----
 
-bool ConvergentRangeTable::takes_commands(NodeId node) const {
+bool ConvergentRangeTable::can_forward_to(NodeId node) const {
   return exchange_.reaches(node) && !node_.leaving.closing(node);
 }
 
 // Chooses the node that coordinates the range's commands. Nodes of one site with the same connectivity agree on it, and
 // the ranges are spread over the nodes.
-NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
+NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) const {
   // Wait for the local replica to start. Another site could fail and lose the command.
   if (range.copy && range.copy->is_starting()) return {};
   const NodeId self = exchange_.self();
   const std::vector<NodeId>& present = range.replicas.present;
-  const Quorum::Nodes heard = reached(range);
+  const Quorum::Nodes heard = reachable_replicas(range);
   Quorum::Nodes well = 0;
   for (const NodeId node : range.replicas.all) {
     // If all disks are slow, all nodes count as unhealthy, and the other criteria decide.
@@ -235,7 +235,7 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   std::tuple<bool, bool, bool, bool, bool, bool, bool> best_rank;
   for (size_t i = 0; i < present.size(); ++i) {
     const NodeId node = present[(range.id.value + i) % present.size()];
-    if (node == self ? !range.coordinates() : !takes_commands(node)) continue;
+    if (node == self ? !range.coordinates() : !can_forward_to(node)) continue;
     const bool near = range.has_sites() ? same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
     Quorum::Nodes lost = 0, late = 0;  // The candidate may have worse links to the replicas than this node.
@@ -260,26 +260,26 @@ NodeId ConvergentRangeTable::choose_origin(const ConvergentRange& range) const {
   return depends_on_choice && !node_.network.briefed() ? NodeId{} : best;
 }
 
-NodeId ConvergentRangeTable::origin(ConvergentRange& range) {
+NodeId ConvergentRangeTable::coordinator_for(ConvergentRange& range) {
   const bool lost = range.origin_ == exchange_.self() && !range.coordinates();
   if (std::exchange(range.origin_version_, version_) != version_ || lost || range.origin_.value == 0)
-    range.origin_ = choose_origin(range);
+    range.origin_ = choose_coordinator(range);
   return range.origin_;
 }
 
-void ConvergentRangeTable::keep_in_site(ConvergentRange& range) const {
+void ConvergentRangeTable::prefer_coordinator_in_site(ConvergentRange& range) const {
   if (std::exchange(range.in_site_until_, loop_.now() + kSiteHolds) <= loop_.now()) range.origin_version_ = 0;
 }
 
-NodeId ConvergentRangeTable::origin_after_this(const ConvergentRange& range) const {
+NodeId ConvergentRangeTable::alternative_coordinator(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.present;
   const NodeId self = exchange_.self();
   std::ranges::rotate(nodes, std::ranges::upper_bound(nodes, self));
-  std::erase_if(nodes, [&](NodeId node) { return node == self || !takes_commands(node); });
+  std::erase_if(nodes, [&](NodeId node) { return node == self || !can_forward_to(node); });
   return nodes.empty() ? NodeId{} : nodes.front();
 }
 
-void ConvergentRangeTable::refused(ConvergentRange& range, NodeId other) {
+void ConvergentRangeTable::record_coordinator_hint(ConvergentRange& range, NodeId other) {
   range.hint_ = other;
   range.hint_until_ = loop_.now() + kHintHolds;
   range.origin_version_ = 0;

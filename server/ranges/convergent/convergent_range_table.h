@@ -37,7 +37,7 @@ struct ConvergentRange {
   }
   // Whether rows from this source may be merged. False: they could bring back a deleted key, or count for a quorum of
   // replicas that have moved on.
-  bool admits(const Source& source) const;
+  bool accepts_rows_from(const Source& source) const;
 
  private:
   friend class ConvergentRangeTable;
@@ -57,7 +57,7 @@ class ConvergentRangeTable : DataPlanePart {
       : DataPlanePart(part), exchange_(exchange) {}
 
   ConvergentRange* find(RangeId id);  // null: this node knows no such range
-  ConvergentReplica* copy_of(RangeId id);
+  ConvergentReplica* local_replica_of(RangeId id);
   const std::set<RangeId>& local() const { return local_; }
   void add(std::unique_ptr<ConvergentReplica> copy);
   void remove(RangeId id);
@@ -68,16 +68,16 @@ class ConvergentRangeTable : DataPlanePart {
 
   // Returns the node that coordinates the commands of this node's clients in the range: this node if it can, or the
   // leader of its site (zone). 0: none.
-  NodeId origin(ConvergentRange& range);
+  NodeId coordinator_for(ConvergentRange& range);
   // Call it for a command with the consistency LOCAL, which another site would refuse. For a while the coordinator is
   // then chosen in this site, as long as the site has a quorum, even a slow one.
-  void keep_in_site(ConvergentRange& range) const;
+  void prefer_coordinator_in_site(ConvergentRange& range) const;
   // Returns the coordinator that this node suggests when it refuses the command of another node. 0: none.
-  NodeId origin_after_this(const ConvergentRange& range) const;
-  void refused(ConvergentRange& range, NodeId other);
+  NodeId alternative_coordinator(const ConvergentRange& range) const;
+  void record_coordinator_hint(ConvergentRange& range, NodeId other);
 
   consensus::Quorum quorum(const ConvergentRange& range, Consistency level, bool reading) const;
-  consensus::Quorum::Nodes reached(const ConvergentRange& range) const;
+  consensus::Quorum::Nodes reachable_replicas(const ConvergentRange& range) const;
   Duration silent_for(NodeId node) const;  // For how long the node has been unreachable. 0: it is reachable.
   bool same_site(NodeId a, NodeId b) const;
   // Whether the node is in another site (zone) than this one. Always false in a keyspace without sites.
@@ -93,9 +93,9 @@ class ConvergentRangeTable : DataPlanePart {
 
  private:
   void update_membership(ConvergentRange& range, const sharding::RangeDescriptor* row) const;
-  bool takes_commands(NodeId node) const;
+  bool can_forward_to(NodeId node) const;
   consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
-  NodeId choose_origin(const ConvergentRange& range) const;
+  NodeId choose_coordinator(const ConvergentRange& range) const;
 
   const PeerExchange& exchange_;
   std::map<RangeId, ConvergentRange> ranges_;

@@ -42,11 +42,11 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     return found == nullptr || found->run(rows);
   }
   void begins(Replica& replica) override {
-    if (ConvergentReplica* copy = ranges.copy_of(replica.range())) copy->begin();
+    if (ConvergentReplica* copy = ranges.local_replica_of(replica.range())) copy->begin();
   }
 
   void serve(const Note& request, const Source& source) {
-    if (request.kind >= Note::Kind::kBury) return purge.serve(request, source);
+    if (request.kind >= Note::Kind::kBury) return purge.handle_purge_request(request, source);
     ConvergentRange* range = ranges.find(request.range);
     // Refuse if the two nodes know different memberships, because one of the replicas may have been removed without
     // knowing it.
@@ -56,7 +56,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     if (!range->copy || range->retired) return exchange.answer(source, request.id, {});
     if (request.kind == Note::Kind::kMerge) return serve_merge(*range, request, source);
     request.kind == Note::Kind::kRead ? serve_read(*range, request, source)
-                                      : anti_entropy.serve(*range, request, source);
+                                      : anti_entropy.handle_peer_request(*range, request, source);
   }
 
   void serve_merge(ConvergentRange& range, const Note& request, const Source& source) {
@@ -65,7 +65,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     const auto admits = [this, id = range.id, source, vouches] {
       const ConvergentRange& now = *ranges.find(id);
       *vouches = now.has_sites() || counts_for_quorum(now, source);
-      return now.admits(source);
+      return now.accepts_rows_from(source);
     };
     const auto done = [this, source, vouches, id = request.id](const ConvergentReplica::Merged& merged) {
       const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
@@ -90,7 +90,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
     if (!counts_for_quorum(range, source)) return exchange.answer(source, request.id, {});
     const auto found = std::make_shared<std::pair<Note, std::string>>();
-    range.copy->look(
+    range.copy->read_row(
         request.key,
         [this, found, hash = request.number](std::string_view row) {
           const bool same = hash64(row) == hash;
@@ -147,13 +147,13 @@ void ConvergentRanges::add(Replica& replica, bool born_filled) {
 }
 
 void ConvergentRanges::forget(RangeId range) {
-  if (ConvergentReplica* copy = parts_->ranges.copy_of(range)) copy->end();
+  if (ConvergentReplica* copy = parts_->ranges.local_replica_of(range)) copy->end();
   parts_->ranges.remove(range);
   parts_->anti_entropy.forget(range);
   parts_->handover.forget(range);
 }
 
-bool ConvergentRanges::keeps(RangeId range) { return parts_->handover.keeps(range); }
+bool ConvergentRanges::must_keep_for_handover(RangeId range) { return parts_->handover.must_keep_for_handover(range); }
 
 ConvergentRowSteps& ConvergentRanges::row_steps() { return *parts_; }
 
@@ -169,9 +169,10 @@ std::string ConvergentRanges::admit(CommandCall& call, RangeId id) {
   if (!refusal.empty() || (level != Consistency::kSession && level != Consistency::kLocal)) return refusal;
   ConvergentRange* range = parts_->ranges.find(id);
   const bool sites = consensus::protocol_of(call.place.keyspace) == consensus::Protocol::kSites;
-  if (sites && range != nullptr) parts_->ranges.keep_in_site(*range);
+  if (sites && range != nullptr) parts_->ranges.prefer_coordinator_in_site(*range);
   if (level == Consistency::kLocal) return {};
-  const uint64_t actor = !sites && range != nullptr && origin(id) == parts_->exchange.self() ? range->copy->actor() : 0;
+  const uint64_t actor =
+      !sites && range != nullptr && coordinator_of(id) == parts_->exchange.self() ? range->copy->actor() : 0;
   const auto [known, first] = parts_->sessions.try_emplace({call.target.id, id}, actor);
   if (known->second == 0) call.target.consistency = sites ? Consistency::kLocal : Consistency::kQuorum;
   if (known->second == 0 || known->second == actor) return {};
@@ -179,9 +180,9 @@ std::string ConvergentRanges::admit(CommandCall& call, RangeId id) {
   return std::string(kSessionEnded);
 }
 
-NodeId ConvergentRanges::origin(RangeId id) {
+NodeId ConvergentRanges::coordinator_of(RangeId id) {
   ConvergentRange* range = parts_->ranges.find(id);
-  return range == nullptr ? NodeId{} : parts_->ranges.origin(*range);
+  return range == nullptr ? NodeId{} : parts_->ranges.coordinator_for(*range);
 }
 
 bool ConvergentRanges::is_behind(const CommandCall& call) const {
@@ -193,13 +194,13 @@ bool ConvergentRanges::coordinates(RangeId id) {
   return range != nullptr && range->coordinates();
 }
 
-NodeId ConvergentRanges::origin_after_this(RangeId id) {
+NodeId ConvergentRanges::alternative_coordinator(RangeId id) {
   const ConvergentRange* range = parts_->ranges.find(id);
-  return range == nullptr ? NodeId{} : parts_->ranges.origin_after_this(*range);
+  return range == nullptr ? NodeId{} : parts_->ranges.alternative_coordinator(*range);
 }
 
-void ConvergentRanges::refused(RangeId id, NodeId other) {
-  if (ConvergentRange* range = parts_->ranges.find(id)) parts_->ranges.refused(*range, other);
+void ConvergentRanges::on_coordinator_refused(RangeId id, NodeId other) {
+  if (ConvergentRange* range = parts_->ranges.find(id)) parts_->ranges.record_coordinator_hint(*range, other);
 }
 
 bool ConvergentRanges::execute(const CommandCall& call, RangeId range) {
@@ -239,7 +240,7 @@ void ConvergentRanges::tick(Instant now) {
   p.exchange.tick(now);
   p.coordinator.tick(now);
   for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
-    p.ranges.copy_of(id)->tick();
+    p.ranges.local_replica_of(id)->tick();
     p.replace_if_corrupt(id);
   }
   p.hints.tick();
@@ -250,7 +251,7 @@ void ConvergentRanges::tick(Instant now) {
 
 void ConvergentRanges::liveness_changed(NodeId peer, bool met) {
   parts_->ranges.nodes_changed();
-  if (met) parts_->anti_entropy.met(peer);
+  if (met) parts_->anti_entropy.on_peer_connected(peer);
 }
 
 void ConvergentRanges::peer_lost(NodeId peer) { parts_->exchange.peer_lost(peer); }
@@ -260,16 +261,16 @@ void ConvergentRanges::stop() { parts_->coordinator.stop(); }
 bool ConvergentRanges::owes_peers() const { return parts_->coordinator.owes_peers(); }
 
 bool ConvergentRanges::has_carried_out(const sharding::RangeDescriptor& row) {
-  return coordinates(row.id) && parts_->anti_entropy.has_copied(row.id, 2 * row.serial);
+  return coordinates(row.id) && parts_->anti_entropy.has_copied_former_replicas(row.id, 2 * row.serial);
 }
 
-std::vector<HealthReport::Copy> ConvergentRanges::copies(RangeId id) {
+std::vector<HealthReport::Copy> ConvergentRanges::replica_health(RangeId id) {
   std::vector<HealthReport::Copy> copies;
   const ConvergentRange* range = parts_->ranges.find(id);
   if (range == nullptr) return copies;
   for (const NodeId node : range->replicas.present) {
     const bool own = node == parts_->exchange.self();
-    const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.lags(id, node);
+    const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.is_peer_incomplete(id, node);
     CopyState state = parts_->hints.owes(id, node) ? CopyState::kLagging : CopyState::kWhole;
     if (unfilled) state = CopyState::kSnapshot;
     copies.push_back({node, parts_->exchange.reaches(node) ? state : CopyState::kUnreachable});
@@ -278,7 +279,7 @@ std::vector<HealthReport::Copy> ConvergentRanges::copies(RangeId id) {
 }
 
 std::optional<uint64_t> ConvergentRanges::digest(RangeId range) {
-  const ConvergentReplica* copy = parts_->ranges.copy_of(range);
+  const ConvergentReplica* copy = parts_->ranges.local_replica_of(range);
   return copy != nullptr && copy->filled() && copy->surveyed() ? std::optional(copy->tree().root()) : std::nullopt;
 }
 
@@ -287,7 +288,7 @@ const ConvergentMetrics& ConvergentRanges::metrics() const { return parts_->metr
 uint64_t ConvergentRanges::hint_bytes() const {
   uint64_t bytes = parts_->hints.bytes();
   for (const RangeId id : parts_->ranges.local()) {
-    const ConvergentReplica& copy = *parts_->ranges.copy_of(id);
+    const ConvergentReplica& copy = *parts_->ranges.local_replica_of(id);
     for (const auto& [range, stored] : copy.hints()) bytes += copy.surveyed() ? stored : 0;
   }
   return bytes;

@@ -33,7 +33,7 @@ class ConvergentRanges {
   void add(Replica& replica, bool born_filled);
   void forget(RangeId range);  // Drops all state of the range's local replica. Call it after Replica::abandon().
   // Whether a replica that has left its range must stay, because it still has writes to hand over.
-  bool keeps(RangeId range);
+  bool must_keep_for_handover(RangeId range);
   ConvergentRowSteps& row_steps();
   void step_done(uint64_t step, std::string_view reply);
 
@@ -43,14 +43,14 @@ class ConvergentRanges {
   std::string admit(CommandCall& call, RangeId range);
   // The node that coordinates the commands of this node's clients in the range: this node where it can. 0: no suitable
   // node is reachable.
-  NodeId origin(RangeId range);
+  NodeId coordinator_of(RangeId range);
   // An earlier command of the same connection on the same key is under way here, so the call must run here too.
   bool is_behind(const CommandCall& call) const;
   bool coordinates(RangeId range);  // Whether the local replica can coordinate commands, also those of other nodes.
   // Returns the coordinator that this node suggests to other nodes if it cannot coordinate their commands itself.
-  NodeId origin_after_this(RangeId range);
+  NodeId alternative_coordinator(RangeId range);
   // Notes that the node chosen to coordinate the range has refused a command, and has suggested `other` instead.
-  void refused(RangeId range, NodeId other);
+  void on_coordinator_refused(RangeId range, NodeId other);
   // Starts the call, and delivers its reply. False: the local replica has to answer the call by itself. Requires:
   // coordinates(range).
   bool execute(const CommandCall& call, RangeId range);
@@ -66,7 +66,7 @@ class ConvergentRanges {
   bool owes_peers() const;
 
   bool has_carried_out(const sharding::RangeDescriptor& row);
-  std::vector<HealthReport::Copy> copies(RangeId range);  // The state of each replica, as this node sees it.
+  std::vector<HealthReport::Copy> replica_health(RangeId range);  // The state of each replica, as this node sees it.
   // The root hash of the local replica's Merkle tree. None: the replica still has rows to copy, or its tree is not
   // built yet.
   std::optional<uint64_t> digest(RangeId range);

@@ -86,7 +86,7 @@ KeyspaceId ConvergentReplica::keyspace() const { return replica_.keyspace(); }
 
 uint64_t ConvergentReplica::descriptor_serial() const { return replica_.shape().serial; }
 
-void ConvergentReplica::Survey::note_dead(size_t leaf, uint64_t at_ms) {
+void ConvergentReplica::Survey::flag_for_tombstone_purge(size_t leaf, uint64_t at_ms) {
   if (dead_at.empty()) dead_at.assign(MerkleTree::kLeaves, kNeverMs);
   dead_at[leaf] = std::min(dead_at[leaf], at_ms);
 }
@@ -102,7 +102,8 @@ void ConvergentReplica::Survey::replace(std::string_view row_key, std::string_vi
   const size_t leaf = leaf_of(row_key);
   const uint64_t seed = hash64(row_key);
   tree.toggle(leaf, (before.empty() ? 0 : hash64(before, seed)) ^ (after.empty() ? 0 : hash64(after, seed)));
-  if (const uint64_t dead = dead_since_ms(after); dead != 0) note_dead(leaf, std::max(dead, now_ms) + kPurgeAfterMs);
+  if (const uint64_t dead = dead_since_ms(after); dead != 0)
+    flag_for_tombstone_purge(leaf, std::max(dead, now_ms) + kPurgeAfterMs);
 }
 
 ConvergentReplica::Survey ConvergentReplica::empty_survey() const {
@@ -129,7 +130,8 @@ void ConvergentReplica::start_survey() {
       return;
     }
     survey_.tree.toggle(found->tree);
-    for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf) survey_.note_dead(leaf, found->dead_at[leaf]);
+    for (size_t leaf = 0; leaf < found->dead_at.size(); ++leaf)
+      survey_.flag_for_tombstone_purge(leaf, found->dead_at[leaf]);
     for (const auto& [range, bytes] : found->hints) survey_.hints[range] += bytes;
     std::erase_if(survey_.hints, [](const auto& hint) { return hint.second == 0; });
     surveyed_ = true;
@@ -166,7 +168,7 @@ void ConvergentReplica::tick() {
     control_.reset();
     replica_.give_up_pending();
   }
-  if (debts_unsaved_ && !saving_debts_) save_debts();
+  if (debts_unsaved_ && !saving_debts_) persist_missed_write_records();
   if ((control_ && (filled() || !born_filled_)) || std::exchange(loading_, true)) return;
   const auto load = [this](RowView& rows) {
     if (!load_control(rows)) return false;
@@ -227,7 +229,7 @@ void ConvergentReplica::write_control(RowView& rows) const {
   rows.put(kControlRow, row);
 }
 
-void ConvergentReplica::set_filled(StepDone done) {
+void ConvergentReplica::mark_initial_sync_done(StepDone done) {
   run({}, StepUse::kFrees,
       {[this](RowView& rows) {
          if (!load_control(rows)) return false;
@@ -238,7 +240,7 @@ void ConvergentReplica::set_filled(StepDone done) {
        std::move(done)});
 }
 
-void ConvergentReplica::note_purge(uint64_t epoch, StepDone done) {
+void ConvergentReplica::persist_purge_epoch(uint64_t epoch, StepDone done) {
   run({}, StepUse::kFrees,
       {[this, epoch](RowView& rows) {
          if (!load_control(rows)) return false;
@@ -249,18 +251,18 @@ void ConvergentReplica::note_purge(uint64_t epoch, StepDone done) {
        std::move(done)});
 }
 
-void ConvergentReplica::owe(NodeId node, uint64_t since_ms) {
+void ConvergentReplica::record_missed_writes(NodeId node, uint64_t since_ms) {
   const auto [debt, is_new] = debts_.try_emplace(node, Debt{since_ms, true});
   if (!is_new && debt->second.since_ms <= since_ms) return;
   debt->second.since_ms = since_ms;
   debts_unsaved_ = true;
 }
 
-void ConvergentReplica::lose_hints(NodeId node) {
+void ConvergentReplica::mark_hints_lost(NodeId node) {
   if (const auto debt = debts_.find(node); debt != debts_.end()) debt->second.has_hints = false;
 }
 
-void ConvergentReplica::save_debts() {
+void ConvergentReplica::persist_missed_write_records() {
   saving_debts_ = true;
   debts_unsaved_ = false;
   run({}, StepUse::kFrees,
@@ -315,8 +317,8 @@ void ConvergentReplica::merge(Merge merge) {
   edit_row(one->key, place(), one->use, edit, done, one->writer, one->trace);
 }
 
-void ConvergentReplica::look(std::string_view key, std::move_only_function<void(std::string_view)> see, StepDone done,
-                             TraceId trace) {
+void ConvergentReplica::read_row(std::string_view key, std::move_only_function<void(std::string_view)> see,
+                                 StepDone done, TraceId trace) {
   run(key, StepUse::kReads,
       {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
          const RowResult row = rows.get(row_key);
@@ -378,7 +380,7 @@ void ConvergentReplica::page_hints(RangeId range, PageDone done) {
 
 // ---- rows to purge ----
 
-std::optional<std::pair<size_t, size_t>> ConvergentReplica::take_dead_leaves(size_t from, size_t count_max) {
+std::optional<std::pair<size_t, size_t>> ConvergentReplica::take_purgeable_leaves(size_t from, size_t count_max) {
   std::vector<uint64_t>& dead_at = survey_.dead_at;
   const uint64_t now_ms = loop_.wall_ms();
   size_t first = from;
@@ -390,13 +392,13 @@ std::optional<std::pair<size_t, size_t>> ConvergentReplica::take_dead_leaves(siz
   return std::pair(first, end);
 }
 
-void ConvergentReplica::note_dead(size_t first, size_t end) {
-  for (size_t leaf = first; leaf < end; ++leaf) survey_.note_dead(leaf, loop_.wall_ms() + kPurgeAfterMs);
+void ConvergentReplica::flag_for_tombstone_purge(size_t first, size_t end) {
+  for (size_t leaf = first; leaf < end; ++leaf) survey_.flag_for_tombstone_purge(leaf, loop_.wall_ms() + kPurgeAfterMs);
 }
 
-void ConvergentReplica::note_dead(std::string_view key, std::string_view row) {
+void ConvergentReplica::flag_for_tombstone_purge(std::string_view key, std::string_view row) {
   if (const uint64_t dead = purgeable_from_ms(row); dead != 0)
-    survey_.note_dead(survey_.leaf_of(row_key(key)), std::max(dead, loop_.wall_ms()) + kPurgeAfterMs);
+    survey_.flag_for_tombstone_purge(survey_.leaf_of(row_key(key)), std::max(dead, loop_.wall_ms()) + kPurgeAfterMs);
 }
 
 }  // namespace cairn::server

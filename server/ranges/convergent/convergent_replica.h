@@ -79,16 +79,16 @@ class ConvergentReplica : DataPlanePart {
     TraceId trace = 0;
   };
   void merge(Merge merge);
-  void look(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done,
-            TraceId trace = 0);
+  void read_row(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done,
+                TraceId trace = 0);
 
   // A page has the rows of the Merkle leaves from `first` up to but without `end`, after the row key `after`. `next` is
   // the `after` of the next page, or empty if this page is the last.
   using PageDone = std::move_only_function<void(bool ok, KeyRows rows, std::string next)>;
   void page(size_t first, size_t end, std::string after, PageDone done);
 
-  void set_filled(StepDone done);
-  void note_purge(uint64_t epoch, StepDone done);
+  void mark_initial_sync_done(StepDone done);
+  void persist_purge_epoch(uint64_t epoch, StepDone done);
 
   // A debt says that another replica may lack writes that were made here since `since_ms`. That time outlives a
   // restart.
@@ -99,16 +99,16 @@ class ConvergentReplica : DataPlanePart {
   using Debts = std::map<NodeId, Debt>;
   bool knows_debts() const { return open() && control_; }
   const Debts& debts() const { return debts_; }
-  void owe(NodeId node, uint64_t since_ms);
-  void lose_hints(NodeId node);
+  void record_missed_writes(NodeId node, uint64_t since_ms);
+  void mark_hints_lost(NodeId node);
   void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
 
   // Returns the next run of Merkle leaves that are flagged as perhaps having a deleted or expired key, and clears their
   // flags. None: there is no such leaf from `from` on.
-  std::optional<std::pair<size_t, size_t>> take_dead_leaves(size_t from, size_t count_max);
+  std::optional<std::pair<size_t, size_t>> take_purgeable_leaves(size_t from, size_t count_max);
   // Flags these Merkle leaves, so that a later purge of tombstones looks at them again.
-  void note_dead(size_t first, size_t end);
-  void note_dead(std::string_view key, std::string_view row);
+  void flag_for_tombstone_purge(size_t first, size_t end);
+  void flag_for_tombstone_purge(std::string_view key, std::string_view row);
 
   // For each other range, the bytes of the rows that this replica keeps for its unreachable replicas (hinted handoff).
   const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
@@ -131,7 +131,7 @@ class ConvergentReplica : DataPlanePart {
     std::map<RangeId, uint64_t> hints = {};
     size_t leaf_of(std::string_view row_key) const;
     void replace(std::string_view row_key, std::string_view before, std::string_view after, uint64_t now_ms);
-    void note_dead(size_t leaf, uint64_t at_ms);
+    void flag_for_tombstone_purge(size_t leaf, uint64_t at_ms);
   };
 
   std::string row_key(std::string_view key) const;
@@ -139,7 +139,7 @@ class ConvergentReplica : DataPlanePart {
   Survey empty_survey() const;
   void start_survey();
   void run(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
-  void save_debts();
+  void persist_missed_write_records();
   bool load_control(RowView& rows);
   void write_control(RowView& rows) const;
   void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,

@@ -17,7 +17,7 @@ constexpr Duration kFetchedWithin = 30 * kSecond;
 
 // A debt records that another replica has missed writes. It is cleared when the hints are delivered or, if some were
 // lost, by anti-entropy.
-void Handover::clear_debts(ConvergentRange& range) {
+void Handover::clear_repaired_missed_writes(ConvergentRange& range) {
   std::vector<NodeId> paid;
   for (const auto& [node, debt] : range.copy->debts()) {
     const bool delivered = !handoff_.owes(range.id, node) &&
@@ -47,7 +47,7 @@ std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range
   return of_stayed ? of_stayed : of_any;
 }
 
-bool Handover::keeps(RangeId id) {
+bool Handover::must_keep_for_handover(RangeId id) {
   const ConvergentRange* range = ranges_.find(id);
   if (range == nullptr || !range->copy) return false;
   const consensus::ReplicatedLog& core = range->copy->replica().core();
@@ -60,11 +60,11 @@ bool Handover::keeps(RangeId id) {
 
 void Handover::tick() {
   for (const RangeId id : ranges_.local()) {
-    if (ranges_.copy_of(id)->debts().empty()) continue;
-    if (ConvergentRange& range = *ranges_.find(id); !range.retired) clear_debts(range);
+    if (ranges_.local_replica_of(id)->debts().empty()) continue;
+    if (ConvergentRange& range = *ranges_.find(id); !range.retired) clear_repaired_missed_writes(range);
   }
   for (const auto& [id, walk] : std::map(walks_)) {
-    if (!keeps(id)) {
+    if (!must_keep_for_handover(id)) {
       host_.release_replicas();
     } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && loop_.now() >= walk->next_at) {
       hand_over_next_page(range, unshared_since_ms(range).value_or(0));
@@ -94,12 +94,12 @@ void Handover::hand_over_next_page(ConvergentRange& range, uint64_t since_ms) {
   range.copy->page(0, consensus::MerkleTree::kLeaves, walk->after,
                    [this, page, next](bool ok, const KeyRows& rows, std::string reached) {
                      *next = std::move(reached);
-                     for (const auto& [key, row] : rows) compare(page, key, row);
+                     for (const auto& [key, row] : rows) send_row_if_peers_lack_it(page, key, row);
                      page->all.end(ok);
                    });
 }
 
-void Handover::compare(const PagePointer& page, const std::string& key, const std::string& row) {
+void Handover::send_row_if_peers_lack_it(const PagePointer& page, const std::string& key, const std::string& row) {
   page->all.begin();
   const auto theirs = std::make_shared<std::string>();
   const auto read = std::make_shared<WaitGroup>([this, page, key, row, theirs](bool ok) {

@@ -30,7 +30,7 @@ class Handover : DataPlanePart {
 
   // Whether the local replica, which has left its range, must not be destroyed yet. It starts the handover if
   // necessary.
-  bool keeps(RangeId id);
+  bool must_keep_for_handover(RangeId id);
   void forget(RangeId range) { walks_.erase(range); }
   void tick();
 
@@ -48,10 +48,10 @@ class Handover : DataPlanePart {
   };
   using PagePointer = std::shared_ptr<Page>;
 
-  void clear_debts(ConvergentRange& range);
+  void clear_repaired_missed_writes(ConvergentRange& range);
   static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
   void hand_over_next_page(ConvergentRange& range, uint64_t since_ms);
-  void compare(const PagePointer& page, const std::string& key, const std::string& row);
+  void send_row_if_peers_lack_it(const PagePointer& page, const std::string& key, const std::string& row);
   void send(const PagePointer& page, const std::string& key, const std::string& row);
 
   ConvergentHost& host_;

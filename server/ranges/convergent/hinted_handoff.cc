@@ -20,9 +20,9 @@ constexpr Duration kHintPause = 250 * kMillisecond;
 
 // ---- keys that this node owes ----
 
-void HintedHandoff::note(RangeId range, NodeId node, std::string_view key) {
+void HintedHandoff::add_hint(RangeId range, NodeId node, std::string_view key) {
   if (bytes_ >= kNotedBytesMax) {
-    if (ConvergentReplica* copy = ranges_.copy_of(range)) copy->lose_hints(node);
+    if (ConvergentReplica* copy = ranges_.local_replica_of(range)) copy->mark_hints_lost(node);
     return metrics_.hints_dropped.add_owned();
   }
   if (!owed_[{range, node}].keys.emplace(key).second) return;
@@ -43,7 +43,7 @@ void HintedHandoff::tick() {
       if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
-    if (range != nullptr && range->copy) range->copy->lose_hints(debtor.second);
+    if (range != nullptr && range->copy) range->copy->mark_hints_lost(debtor.second);
     for (const std::string& key : owed.keys) bytes_ -= key.size() + kNoteOverhead;
     return true;
   });
@@ -54,7 +54,7 @@ void HintedHandoff::tick() {
   hand_on_at_ = loop_.now() + kHintPause;
   std::vector<std::pair<RangeId, RangeId>> stored;
   for (const RangeId holder : ranges_.local()) {
-    const ConvergentReplica& copy = *ranges_.copy_of(holder);
+    const ConvergentReplica& copy = *ranges_.local_replica_of(holder);
     for (const auto& [range, bytes] : copy.hints()) {
       if (copy.surveyed()) stored.emplace_back(holder, range);
     }
@@ -96,14 +96,14 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
   all->begin();
   const auto end = [this, debtor, key, all](bool ok) {
     const auto& [id, node] = debtor;
-    ok ? count_delivered(id) : note(id, node, key);
+    ok ? count_delivered(id) : add_hint(id, node, key);
     const EventKind kind = ranges_.in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
     if (ok) ranges_.record(id, {kind, node});
     all->end(ok);
   };
   // First: the hint was sent. Second: there is nothing to send.
   const auto state = std::make_shared<std::pair<bool, bool>>();
-  range->copy->look(
+  range->copy->read_row(
       key,
       [this, range, debtor, key, end, state](std::string_view row) {
         const uint64_t epoch = range->replicas.epoch;
@@ -124,7 +124,7 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
 void HintedHandoff::store(ConvergentRange& range, const Note& request, const Source& source) {
   const auto& local = ranges_.local();
   const auto holder = std::ranges::find_if(local, [&](RangeId id) {
-    const ConvergentReplica& copy = *ranges_.copy_of(id);
+    const ConvergentReplica& copy = *ranges_.local_replica_of(id);
     const auto stored = copy.hints().find(range.id);
     return copy.surveyed() && copy.keyspace() == range.keyspace &&
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
@@ -132,7 +132,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
   if (holder == local.end()) return exchange_.answer(source, request.id, {});
   const auto admits = [this, id = range.id, source] {
     const ConvergentRange* now = ranges_.find(id);
-    return now != nullptr && now->admits(source);
+    return now != nullptr && now->accepts_rows_from(source);
   };
   const consensus::ProtocolEvent event{.kind = EventKind::kHintStored, .node = source.node, .first = range.id.value};
   const auto done = [this, source, id = request.id, holder = *holder, event](const ConvergentReplica::Merged& merged) {
@@ -142,12 +142,13 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
     }
     exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
   };
-  ranges_.copy_of(*holder)->merge({std::string(request.key), std::string(request.body), admits, done, 0, range.id});
+  ranges_.local_replica_of(*holder)->merge(
+      {std::string(request.key), std::string(request.body), admits, done, 0, range.id});
 }
 
 bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
   return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
-           const ConvergentReplica& copy = *ranges_.copy_of(id);
+           const ConvergentReplica& copy = *ranges_.local_replica_of(id);
            return copy.keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
          });
 }
@@ -161,7 +162,7 @@ std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const
 
 void HintedHandoff::deliver_stored_hints(RangeId holder, RangeId range) {
   const ConvergentRange* target = ranges_.find(range);
-  ConvergentReplica* copy = ranges_.copy_of(holder);
+  ConvergentReplica* copy = ranges_.local_replica_of(holder);
   const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
   if (target == nullptr || copy == nullptr || !std::ranges::all_of(receivers(*target), reached)) return;
   ++handing_on_;
@@ -179,7 +180,7 @@ void HintedHandoff::deliver_stored_hint(RangeId holder, RangeId range, const std
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();
   const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
-    ConvergentReplica* copy = ranges_.copy_of(holder);
+    ConvergentReplica* copy = ranges_.local_replica_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
     count_delivered(range);
     ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});

@@ -21,7 +21,7 @@ class HintedHandoff : DataPlanePart {
                 ConvergentMetrics& metrics)
       : DataPlanePart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
-  void note(RangeId range, NodeId node, std::string_view key);
+  void add_hint(RangeId range, NodeId node, std::string_view key);
   bool owes(RangeId range, NodeId node) const { return owed_.contains({range, node}); }
   uint64_t bytes() const { return bytes_; }
   void tick();

@@ -24,11 +24,11 @@ constexpr std::string_view kTooFewReplicas =
 constexpr std::string_view kOtherSite =
     "-CLUSTERDOWN no majority of the key's replicas in this site answers; the command was not applied\r\n";
 
-uint64_t line_hash(std::string_view key, const ReplyTarget& target) {
+uint64_t session_key_hash(std::string_view key, const ReplyTarget& target) {
   return hash64(key, target.session() * 0x9E3779B97F4A7C15ULL + target.node.value);
 }
-uint64_t line_hash(const CommandCall& command) {
-  return line_hash(key_of(*command.spec, command.argv), command.target);
+uint64_t session_key_hash(const CommandCall& command) {
+  return session_key_hash(key_of(*command.spec, command.argv), command.target);
 }
 
 // Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
@@ -59,9 +59,10 @@ void QuorumCoordinator::Call::begin(Phase next_phase) {
 
 bool QuorumCoordinator::is_behind(const CommandCall& command) const {
   if (lines_.empty()) return false;
-  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(line_hash(command));
-  return std::ranges::any_of(command.argv.subspan(1),
-                             [&](std::string_view key) { return lines_.contains(line_hash(key, command.target)); });
+  if (command.spec->place != CommandPlace::kScatter) return lines_.contains(session_key_hash(command));
+  return std::ranges::any_of(command.argv.subspan(1), [&](std::string_view key) {
+    return lines_.contains(session_key_hash(key, command.target));
+  });
 }
 
 void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done done) {
@@ -78,7 +79,7 @@ void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done do
   call->range = range;
   call->done = std::move(done);
   call->deadline = loop_.now() + node_.options.wait_for_leader;
-  call->line = line_hash(command);
+  call->line = session_key_hash(command);
   bytes_ += call->command.size();
   for_peers_ += command.target.kind == ReplyTarget::Kind::kPeer ? 1 : 0;
   ((command.spec->flags & kWrite) != 0 ? metrics_.writes : metrics_.reads).add_owned();
@@ -112,7 +113,7 @@ void QuorumCoordinator::start_each_key(const CommandCall& command, RangeId range
 }
 
 bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const {
-  const consensus::Quorum::Nodes reached = ranges_.reached(range);
+  const consensus::Quorum::Nodes reached = ranges_.reachable_replicas(range);
   const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
   const bool writes = (call.command.spec()->flags & kWrite) != 0;
   if (!sloppy && reads && !ranges_.quorum(range, call.level(), true).met_by(reached)) return false;
@@ -121,7 +122,7 @@ bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Ca
   consensus::Quorum::Nodes helped = reached;
   size_t hint_holders = sloppy ? ranges_.hint_holders(range).size() : 0;
   for (consensus::Quorum::Nodes bit = 1; hint_holders > 0 && !quorum.met_by(helped); bit <<= 1) {
-    if (!quorum.is_helped_by(helped, bit)) continue;
+    if (!quorum.gets_closer_with(helped, bit)) continue;
     helped |= bit;
     --hint_holders;
   }
@@ -134,7 +135,7 @@ bool QuorumCoordinator::has_quorum(const ConvergentRange& range, const Call& cal
   const bool reading = call.phase == Call::Phase::kReading;
   if (ranges_.quorum(range, call.level(), reading).met_by(nodes)) return true;
   const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
-  return reading && sloppy && (ranges_.reached(range) & ~nodes) == 0;
+  return reading && sloppy && (ranges_.reachable_replicas(range) & ~nodes) == 0;
 }
 
 void QuorumCoordinator::trace(const Call& call, const consensus::ProtocolEvent& event) const {
@@ -159,14 +160,14 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   if (ranges_.is_local_to_other_site(target)) return finish(call, kOtherSite);
   if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
     return give_up(call, kTooFewReplicas);
-  const bool reads = !is_blind(*call->command.spec(), range->chosen->siblings);
+  const bool reads = !is_blind_write(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
     // This site has lost its quorum, so another site has to coordinate. If calls are queued behind this one, it keeps
     // its position until it is answered, because they may need a smaller quorum and would overtake it here.
-    const NodeId origin = range->has_sites() ? ranges_.origin(*range) : NodeId{};
+    const NodeId origin = range->has_sites() ? ranges_.coordinator_for(*range) : NodeId{};
     if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
         call->level() == Consistency::kDefault)
-      return call->next ? pass_on(call) : hand_over(call);
+      return call->next ? forward_to_other_coordinator(call) : hand_over(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
     return retry_later(call, &QuorumCoordinator::begin);
   }
@@ -180,7 +181,7 @@ void QuorumCoordinator::hand_over(const CallPointer& call) {
   // If part of a multi-key command is queued behind this call, forward both the same way. Otherwise the part would
   // overtake it.
   const bool part_follows = lines_.at(call->line)->parts != call->parts;
-  if (call->done || call->wrote || part_follows) return pass_on(call);
+  if (call->done || call->wrote || part_follows) return forward_to_other_coordinator(call);
   std::vector<std::string_view> argv;
   call->phase = Call::Phase::kOver;
   host_.redispatch(call->command.call(argv), call->range);
@@ -189,7 +190,7 @@ void QuorumCoordinator::hand_over(const CallPointer& call) {
 
 // Forwards the call to another coordinator, while it keeps its position in the queue. The router cannot simply run the
 // command again, because it is partly done: for other keys, or under its first timestamp.
-void QuorumCoordinator::pass_on(const CallPointer& call) {
+void QuorumCoordinator::forward_to_other_coordinator(const CallPointer& call) {
   call->begin(Call::Phase::kPassedOn);
   const bool had_written = call->wrote;
   call->wrote = (call->command.spec()->flags & kWrite) != 0;

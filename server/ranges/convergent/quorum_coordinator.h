@@ -90,7 +90,7 @@ class QuorumCoordinator : DataPlanePart {
   void start_each_key(const CommandCall& command, RangeId range);
   void begin(const CallPointer& call);
   void hand_over(const CallPointer& call);  // Gives the call to another coordinator.
-  void pass_on(const CallPointer& call);
+  void forward_to_other_coordinator(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool has_quorum(const ConvergentRange& range, const Call& call) const;
   void trace(const Call& call, const consensus::ProtocolEvent& event) const;  // Notes a step if the call is traced.
@@ -120,7 +120,7 @@ class QuorumCoordinator : DataPlanePart {
   KeyContext context_of(Call& call, const ConvergentRange& range);
   void evaluate(const CallPointer& call, ConvergentRange& range);
   bool may_edit(const Call& call, const ConvergentRange& range) const;
-  std::optional<std::string> edit(const CallPointer& call, std::string_view own);
+  std::optional<std::string> apply_to_local_row(const CallPointer& call, std::string_view own);
   std::optional<std::string> apply_result(const CallPointer& call, std::string_view own, KeyRun run);
   void replicate(const CallPointer& call, ConvergentRange& range, std::string_view row);
   void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);

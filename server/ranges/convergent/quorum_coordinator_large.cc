@@ -30,7 +30,8 @@ struct LargeRun {
 // A call that has been large stays so.
 bool QuorumCoordinator::is_large(Call& call, const ConvergentRange& range, std::string_view row) {
   if (call.large == 0)
-    call.large = large_bytes(call.command.call(argv_), row, call.others, range.chosen && range.chosen->siblings);
+    call.large = bytes_to_decode_in_background(call.command.call(argv_), row, call.others,
+                                               range.chosen && range.chosen->siblings);
   return call.large != 0;
 }
 

@@ -15,7 +15,7 @@ void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
   call->begin(Call::Phase::kReading);
   call->asked = call->answered = {exchange_.self()};
   if ((call->command.spec()->flags & kWrite) != 0 && has_quorum(range, *call)) return evaluate(call, range);
-  range.copy->look(
+  range.copy->read_row(
       call->key,
       [this, call, &range, round = call->round](std::string_view row) {
         if (call->round == round && (!is_large(*call, range, row) || admit_large(call))) call->row = row;
@@ -58,7 +58,7 @@ void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& ra
     const consensus::Quorum::Nodes bit = bit_of(range.replicas, node);
     const auto slow = slow_until_.find(node);
     const bool waits = i < replicas.size() && slow != slow_until_.end() && now < slow->second;
-    if (waits || !quorum.is_helped_by(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
+    if (waits || !quorum.gets_closer_with(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
     const auto answered = [this, call, round = call->round](const Note& answer, const Source& source) {
       if (call->round == round) on_read(call, answer, source);
     };

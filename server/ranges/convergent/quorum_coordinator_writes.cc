@@ -30,7 +30,7 @@ void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range
   range.copy->change(
       call->key, call->use(),
       [this, call, round = call->round](std::string_view own) {
-        return call->round == round ? edit(call, own) : std::nullopt;
+        return call->round == round ? apply_to_local_row(call, own) : std::nullopt;
       },
       [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer,
       call->trace());
@@ -38,12 +38,12 @@ void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range
 
 bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range) const {
   return range.replicas.epoch == call.epoch && range.coordinates() &&
-         std::ranges::all_of(call.others, [&](const auto& other) { return range.admits(other.first); });
+         std::ranges::all_of(call.others, [&](const auto& other) { return range.accepts_rows_from(other.first); });
 }
 
 // Applies the command to the local row `own`. A call that turns out to be large changes nothing here, and restarts in
 // the background.
-std::optional<std::string> QuorumCoordinator::edit(const CallPointer& call, std::string_view own) {
+std::optional<std::string> QuorumCoordinator::apply_to_local_row(const CallPointer& call, std::string_view own) {
   const ConvergentRange& range = *ranges_.find(call->range);
   if (!may_edit(*call, range)) return std::nullopt;
   if (!is_large(*call, range, own))
@@ -84,12 +84,12 @@ void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& rang
   const consensus::Quorum quorum = ranges_.quorum(range, call->level(), false);
   if (!quorum.met_by(bit_of(range.replicas, exchange_.self()))) metrics_.rounds.add_owned();
   if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
-  consensus::Quorum::Nodes helped = ranges_.reached(range);
+  consensus::Quorum::Nodes helped = ranges_.reachable_replicas(range);
   if (quorum.met_by(helped)) return;
   std::vector<NodeId> hint_holders = ranges_.hint_holders(range);
   request.kind = Note::Kind::kHint;
   for (const NodeId node : range.replicas.all) {
-    if (hint_holders.empty() || !quorum.is_helped_by(helped, bit_of(range.replicas, node))) continue;
+    if (hint_holders.empty() || !quorum.gets_closer_with(helped, bit_of(range.replicas, node))) continue;
     helped |= bit_of(range.replicas, node);
     send_to(call, hint_holders.back(), node, request);
     hint_holders.pop_back();
@@ -105,7 +105,7 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
     // filled may lack them, so it does not count.
     const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
     const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
-                          is_blind(*call->command.spec(), range->chosen->siblings);
+                          is_blind_write(*call->command.spec(), range->chosen->siblings);
     if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
     call->newer = std::max(call->newer, answer.number);
     check_write_quorum(call);
@@ -120,9 +120,10 @@ void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId
 // Records that a replica has missed this write. The debt dates from when it fell silent, because it may also lack the
 // writes of other coordinators since then.
 void QuorumCoordinator::record_missed_write(const Call& call, NodeId replica) {
-  if (ConvergentReplica* copy = ranges_.copy_of(call.range); copy != nullptr && call.wrote)
-    copy->owe(replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
-  handoff_.note(call.range, replica, call.key);
+  if (ConvergentReplica* copy = ranges_.local_replica_of(call.range); copy != nullptr && call.wrote)
+    copy->record_missed_writes(replica,
+                               std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
+  handoff_.add_hint(call.range, replica, call.key);
   trace(call, {EventKind::kHintNoted, replica});
 }
 
@@ -151,7 +152,7 @@ void QuorumCoordinator::check_write_quorum(const CallPointer& call) {
   }
   trace_quorum(*call, "write");
   const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
-                         is_blind(*call->command.spec(), range->chosen && range->chosen->siblings);
+                         is_blind_write(*call->command.spec(), range->chosen && range->chosen->siblings);
   if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);
   metrics_.restamps.add_owned();
   begin(call);
@@ -163,7 +164,7 @@ void QuorumCoordinator::replicate_again(const CallPointer& call) {
   if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
   call->begin(Call::Phase::kWriting);
   call->outstanding = 1;
-  range->copy->look(
+  range->copy->read_row(
       call->key,
       [this, call, range, round = call->round](std::string_view row) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;

@@ -13,7 +13,7 @@ constexpr size_t kLeavesASweep = 1024;
 constexpr Duration kSweepPause = 500 * kMillisecond;  // The pause after a pass over all ranges.
 }  // namespace
 
-bool TombstonePurge::is_dead(std::string_view row) const {
+bool TombstonePurge::is_tombstone_now(std::string_view row) const {
   const uint64_t since = dead_since_ms(row);
   return since != 0 && since <= loop_.wall_ms();
 }
@@ -41,7 +41,7 @@ void TombstonePurge::tick() {
       return std::ranges::all_of(nodes_for(range, round), [&](NodeId node) { return exchange_.reaches(node); });
     };
     if (!reached(Note::Kind::kBury) || !reached(Note::Kind::kFence)) continue;
-    const auto leaves = range.copy->take_dead_leaves(from, kLeavesASweep);
+    const auto leaves = range.copy->take_purgeable_leaves(from, kLeavesASweep);
     if (!leaves) continue;
     range_ = range.id;
     leaf_ = leaves->second;
@@ -61,12 +61,12 @@ void TombstonePurge::read_page(const SweepPointer& sweep) {
   sweep->marks.clear();
   sweep->empties = exchange_.level() >= kValueExpiryLevel;
   range->copy->page(sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
-    ConvergentReplica* copy = ranges_.copy_of(sweep->range);
+    ConvergentReplica* copy = ranges_.local_replica_of(sweep->range);
     if (!ok || copy == nullptr) return end(sweep, false);
     sweep->next = std::move(next);
     std::erase_if(rows, [&](const auto& row) {
-      if (is_dead(row.second) && purgeable_from_ms(row.second) <= loop_.wall_ms()) return false;
-      copy->note_dead(row.first, row.second);
+      if (is_tombstone_now(row.second) && purgeable_from_ms(row.second) <= loop_.wall_ms()) return false;
+      copy->flag_for_tombstone_purge(row.first, row.second);
       return true;
     });
     sweep->rows = std::move(rows);
@@ -92,7 +92,7 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
   for (const NodeId node : nodes_for(*range, round)) {
     all->begin();
     if (node == exchange_.self()) {
-      carry_out(request, sweep->source, [this, answered](bool ok, std::string_view differing) {
+      execute_purge_request(request, sweep->source, [this, answered](bool ok, std::string_view differing) {
         answered(ok, differing, exchange_.source(0));
       });
     } else if (!exchange_.ask(node, request, [answered](const Note& answer, const Source& source) {
@@ -107,11 +107,11 @@ void TombstonePurge::run_round(const SweepPointer& sweep, Note::Kind round) {
 // After a purge, a replica writes as if the key had never existed. So the rows that remain elsewhere must be plain
 // tombstones first. An old expiry would delete the new write, and old values could lose their expiry and reappear.
 void TombstonePurge::on_tombstones_merged(const SweepPointer& sweep) {
-  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
+  ConvergentReplica* copy = ranges_.local_replica_of(sweep->range);
   if (copy == nullptr) return end(sweep, false);
   std::erase_if(sweep->rows, [&](const auto& row) {
     if (!sweep->differing.contains(row.first)) return false;
-    copy->note_dead(row.first, row.second);
+    copy->flag_for_tombstone_purge(row.first, row.second);
     return true;
   });
   sweep->differing.clear();
@@ -119,7 +119,7 @@ void TombstonePurge::on_tombstones_merged(const SweepPointer& sweep) {
   bool emptied = false;
   for (auto& [key, row] : sweep->rows) {
     if (!sweep->empties || CAIRN_PLANTED("purge-takes-new-counter")) break;
-    std::string deletion = emptied_row(row);
+    std::string deletion = row_with_stamps_only(row);
     emptied = emptied || deletion != row;
     row = std::move(deletion);
   }
@@ -132,15 +132,15 @@ void TombstonePurge::end(const SweepPointer& sweep, bool ok) {
   CAIRN_ASSERT_MSG(next_at_ == kNever, "one sweep runs at a time, and it ends once");
   const Duration worked = std::min(loop_.now() - sweep->began, kSweepPause);
   if (ok && !sweep->next.empty()) return void(loop_.run_after(worked, [this, sweep] { read_page(sweep); }));
-  ConvergentReplica* copy = ranges_.copy_of(sweep->range);
-  if (!ok && copy != nullptr) copy->note_dead(sweep->first, sweep->end);
+  ConvergentReplica* copy = ranges_.local_replica_of(sweep->range);
+  if (!ok && copy != nullptr) copy->flag_for_tombstone_purge(sweep->first, sweep->end);
   next_at_ = loop_.now() + worked;
 }
 
 // ---- every node ----
 
-void TombstonePurge::serve(const Note& request, const Source& source) {
-  carry_out(request, source, [this, source, id = request.id](bool ok, std::string_view differing) {
+void TombstonePurge::handle_purge_request(const Note& request, const Source& source) {
+  execute_purge_request(request, source, [this, source, id = request.id](bool ok, std::string_view differing) {
     exchange_.answer(source, id,
                      {.kind = ok ? Note::Kind::kDone : Note::Kind::kRefused,
                       .sequence = exchange_.source(0).mark.sequence,
@@ -148,7 +148,7 @@ void TombstonePurge::serve(const Note& request, const Source& source) {
   });
 }
 
-void TombstonePurge::carry_out(const Note& request, const Source& source, Served done) {
+void TombstonePurge::execute_purge_request(const Note& request, const Source& source, Served done) {
   ConvergentRange* range = ranges_.find(request.range);
   const auto marks = decode_marks(request.key);
   auto rows = decode_key_rows(request.body);
@@ -162,7 +162,7 @@ void TombstonePurge::carry_out(const Note& request, const Source& source, Served
 
 // Every replica checks by its own clock that the rows have expired, so one fast clock cannot delete a key.
 void TombstonePurge::merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done) {
-  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_dead(row.second); })) return done(false, {});
+  if (!std::ranges::all_of(rows, [&](const auto& row) { return is_tombstone_now(row.second); })) return done(false, {});
   merge_all(range, std::move(rows), source,
             [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });
 }
@@ -170,8 +170,8 @@ void TombstonePurge::merge_tombstones(ConvergentRange& range, KeyRows rows, cons
 void TombstonePurge::remove(ConvergentRange& range, KeyRows rows, Served done) {
   for (const auto& [key, row] : rows)
     exchange_.purged().observe(decode_row(row).value_or(consensus::Versioned()).newest());
-  range.copy->note_purge(range.replicas.epoch, [this, &range, rows = std::move(rows),
-                                                done = std::move(done)](std::string_view error) mutable {
+  range.copy->persist_purge_epoch(range.replicas.epoch, [this, &range, rows = std::move(rows),
+                                                         done = std::move(done)](std::string_view error) mutable {
     const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) mutable { done(ok, {}); });
     for (size_t i = 0; error.empty() && i < rows.size(); ++i) {
       all->begin();

@@ -23,7 +23,7 @@ class TombstonePurge : DataPlanePart {
       : DataPlanePart(part), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
   void tick();
-  void serve(const Note& request, const Source& source);
+  void handle_purge_request(const Note& request, const Source& source);
 
  private:
   struct Sweep {
@@ -46,10 +46,10 @@ class TombstonePurge : DataPlanePart {
   void run_round(const SweepPointer& sweep, Note::Kind round);
   void on_tombstones_merged(const SweepPointer& sweep);
   void end(const SweepPointer& sweep, bool ok);
-  void carry_out(const Note& request, const Source& source, Served done);
+  void execute_purge_request(const Note& request, const Source& source, Served done);
   void merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
   void remove(ConvergentRange& range, KeyRows rows, Served done);
-  bool is_dead(std::string_view row) const;
+  bool is_tombstone_now(std::string_view row) const;
 
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;

@@ -16,12 +16,13 @@ Durability AckGate::mode_for(Consistency level, bool writes) const {
   return writes || is_weak(wanted) ? wanted : Durability::kQuorum;
 }
 
-Duration AckGate::limit(Durability of) const {
+Duration AckGate::ack_timeout(Durability of) const {
   if (limit_ms != 0) return limit_ms * kMillisecond;
   return of == Durability::kQuorum ? kNever : kUsualLimitMs * kMillisecond;
 }
 
-AckGate::Reach AckGate::reach(const consensus::ReplicatedLog& core, const std::map<NodeId, LogIndex>& in_memory) const {
+AckGate::Reach AckGate::reached_index_per_durability(const consensus::ReplicatedLog& core,
+                                                     const std::map<NodeId, LogIndex>& in_memory) const {
   const LogIndex commit = core.commit_index(), own = std::max(commit, core.durable_on(core.leader()));
   LogIndex all = commit;
   std::vector<LogIndex> received;

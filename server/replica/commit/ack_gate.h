@@ -27,14 +27,15 @@ struct AckGate {
 
   Durability mode = Durability::kQuorum;
   uint32_t followers = 1;  // In kSemiSync, this many followers must have a write in memory.
-  uint32_t limit_ms = 0;   // How long a write may wait for its durability. 0: the default of limit() holds.
+  uint32_t limit_ms = 0;   // How long a write may wait for its durability. 0: the default of ack_timeout() holds.
 
   // Returns the durability that a reply waits for. `writes` is false for a command that has only seen a write.
   Durability mode_for(Consistency level, bool writes) const;
   // Returns after how long a write that lacks this durability gets an error. kNever: there is no limit.
-  Duration limit(Durability of) const;
+  Duration ack_timeout(Durability of) const;
   // Requires: `core` leads. `in_memory` says how far each follower has the log in memory.
-  Reach reach(const consensus::ReplicatedLog& core, const std::map<NodeId, LogIndex>& in_memory) const;
+  Reach reached_index_per_durability(const consensus::ReplicatedLog& core,
+                                     const std::map<NodeId, LogIndex>& in_memory) const;
   friend bool operator==(const AckGate&, const AckGate&) = default;
 };
 

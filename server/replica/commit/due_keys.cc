@@ -52,7 +52,7 @@ bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(
 
 bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }
 
-void DueKeys::protect_for(Duration time) {
+void DueKeys::keep_expired_rows_for(Duration time) {
   keeps_due_until_ = std::max(keeps_due_until_, replica_.loop.now() + time);
   replica_.tablet.keep_expired(true);
 }
@@ -73,7 +73,7 @@ void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_m
       if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
     }
     if (due.empty()) return;
-    protect_for(kOverdueMs * kMillisecond);
+    keep_expired_rows_for(kOverdueMs * kMillisecond);
     if (!result || !is_leader()) return recheck_later(std::move(due), due_by_ms);
     row_keys_.insert(row_keys_.end(), due.begin(), due.end());
     replica_.touch();
@@ -88,14 +88,14 @@ void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_m
 // A tablet still reports a row as due after the leader has deleted it. So a follower takes such rows and checks them.
 // The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
 void DueKeys::sweep_on_follower() {
-  protect_for(kKeptForSweep);
+  keep_expired_rows_for(kKeptForSweep);
   replica_.loop.run_after(kDueSweepPause, replica_.life.guard([this] {
     const bool has_found_key = keeps_due_until_ > replica_.loop.now() + kKeptForSweep;
     if (has_found_key || is_leader() || !has_feed()) return;
     const uint64_t time_ms = replica_.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
     std::vector<std::string> row_keys;
     const bool has_more = replica_.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
-    has_more ? sweep_on_follower() : protect_for(kKeptForSweep);
+    has_more ? sweep_on_follower() : keep_expired_rows_for(kKeptForSweep);
     recheck_later(std::move(row_keys), due_by_ms);
   }));
 }

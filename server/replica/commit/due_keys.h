@@ -40,7 +40,7 @@ class DueKeys {
  private:
   bool has_feed() const;
   bool is_leader() const;
-  void protect_for(Duration time);
+  void keep_expired_rows_for(Duration time);
   void recheck_later(std::vector<std::string> row_keys, uint64_t due_by_ms);
   void sweep_on_follower();
 

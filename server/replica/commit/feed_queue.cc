@@ -53,12 +53,12 @@ void FeedQueue::set_range_count(size_t ranges) {
   if (!CAIRN_PLANTED("feed-without-pace")) pace_.set_limit(std::max<uint64_t>(limit, 2));
 }
 
-bool FeedQueue::is_current() const {
+bool FeedQueue::has_current_settings() const {
   return encoded_ == replica_.shape.feed && (encoded_.empty() || is_weak_ == has_weak_durability());
 }
 
 void FeedQueue::follow() {
-  if (is_current()) return;
+  if (has_current_settings()) return;
   is_weak_ = has_weak_durability();
   // If only the durability has changed, wake the publisher, which saves that in the stored state.
   if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);
@@ -120,7 +120,7 @@ void FeedQueue::add(const Notice& notice) {
   }
 }
 
-void FeedQueue::seal(std::string& payload) {
+void FeedQueue::append_captured_events(std::string& payload) {
   const std::string prefix = feeds::queue_rows(replica_.shape.keyspace_id, feed_.id, own_);
   const uint64_t now_ms = time_ms();
   const bool was_empty = oldest_ms_ == 0;
@@ -164,7 +164,7 @@ void FeedQueue::seal(std::string& payload) {
 
 // ---- the stored state ----
 
-bool FeedQueue::prepare(bool hands_over) {
+bool FeedQueue::sync_stored_state(bool hands_over) {
   follow();
   if (stored_ == Stored::kUnknown) load();
   if (stored_ < Stored::kOutdated) return false;
@@ -192,13 +192,13 @@ void FeedQueue::add_gap_if_failover() {
     replica_.succession.is_unsettled = false;
     return;
   }
-  // Only seal() clears `is_unsettled`, so the gap is written again if the open batch is discarded.
+  // Only append_captured_events() clears `is_unsettled`, so the gap is written again if the open batch is discarded.
   has_failover_gap_ = true;
   add({.kind = Notice::Kind::kFeedGap, .name = "failover"});
   stored_ = Stored::kOutdated;  // This forces a log entry, which carries the gap.
 }
 
-void FeedQueue::count_inherited() {
+void FeedQueue::recount_inherited_bytes() {
   inherited_bytes_ = CAIRN_PLANTED("feed-counts-own-queue-twice") ? bytes_ : 0;
   for (const Queue& queue : queues_) inherited_bytes_ += queue.bytes;
 }
@@ -222,7 +222,7 @@ void FeedQueue::load() {
     CAIRN_ASSERT_MSG(queues_.back().name == own_, "a range has a higher generation than all that it stems from");
     if (CAIRN_PLANTED("feed-split-forgets-queue") && replica_.shape.made_from.empty()) queues_ = {{own_}};
     bytes_ += saved_bytes_;
-    count_inherited();
+    recount_inherited_bytes();
     saved_inherited_bytes_ = inherited_bytes_;
     const bool is_stored = first == last && first == (feed_.is_on() ? encode_state() : "");
     stored_ = is_stored ? Stored::kCurrent : Stored::kOutdated;
@@ -295,7 +295,7 @@ bool FeedQueue::matches_position(const Turn& turn) const {
          turn.after == after_;
 }
 
-bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
+bool FeedQueue::record_page_read(const Turn& turn, const feeds::Page& page) {
   if (!matches_position(turn)) return true;
   undeleted_.clear();
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
@@ -303,7 +303,7 @@ bool FeedQueue::took(const Turn& turn, const feeds::Page& page) {
   if (backlog() != 0) replica_.touch();  // The sizes are estimates, so writes may wait for a queue that is empty.
   if (!turn.is_own) {                    // An inherited queue gets no new rows, so it is finished.
     queues_.erase(queues_.begin());
-    count_inherited();
+    recount_inherited_bytes();
     after_ = 0;
     stored_ = Stored::kOutdated;
     return true;
@@ -328,7 +328,7 @@ void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string
     undeleted_.push_back(after_ = row.number);
     bytes -= std::min(bytes, stored_bytes(row.events));
   }
-  count_inherited();
+  recount_inherited_bytes();
   pace_.published(page.event_bytes(), replica_.loop.now());
   replica_.touch();  // Lets throttled writes continue.
 }

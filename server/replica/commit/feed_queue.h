@@ -51,17 +51,17 @@ class FeedQueue {
   FeedQueue(const FeedQueue&) = delete;
 
   const Feed& feed() const { return feed_; }
-  bool is_current() const;  // False: the feed's settings have changed, and follow() must be called.
-  void follow();            // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
+  bool has_current_settings() const;  // False: the feed's settings have changed, and follow() must be called.
+  void follow();  // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
   // Takes the feed's events out of the notices of a command whose effects are in the next log entry.
   void capture(Notices& notices);
-  size_t open_bytes() const { return open_bytes_; }  // seal() adds at most this many bytes.
+  size_t open_bytes() const { return open_bytes_; }  // append_captured_events() adds at most this many bytes.
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
-  void seal(std::string& payload);
+  void append_captured_events(std::string& payload);
   // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
   // After a failover that may have taken writes back, it adds a gap. `hands_over`: a transfer of leadership follows.
   // Requires: the leader may propose. It must have returned true before the range's descriptor changes.
-  bool prepare(bool hands_over = false);
+  bool sync_stored_state(bool hands_over = false);
 
   // These say what has to wait until the publisher has caught up. Nothing waits for a broken stream.
   bool holds_writes() const { return pace_.should_throttle_writes(backlog()) && is_healthy(); }
@@ -72,9 +72,9 @@ class FeedQueue {
   void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
-  Turn next_turn() const;  // Requires: prepare() has returned true, and the feed is on.
+  Turn next_turn() const;  // Requires: sync_stored_state() has returned true, and the feed is on.
   // Reports the page that was read. False: nothing is left to publish.
-  bool took(const Turn& turn, const feeds::Page& page);
+  bool record_page_read(const Turn& turn, const feeds::Page& page);
   // Reports that `page` is in the stream. `following` is the next page, if it was read meanwhile.
   void published(const Turn& turn, const feeds::Page& page, std::string following);
   // Records the result of a step. `error` is empty after a success. Publishing and stream maintenance fail
@@ -110,7 +110,7 @@ class FeedQueue {
   bool has_weak_durability() const;
   void add(const Notice& notice);
   void add_gap_if_failover();
-  void count_inherited();
+  void recount_inherited_bytes();
   bool matches_position(const Turn& turn) const;
   void load();
   void merge_stored_state(std::string_view row);

@@ -10,12 +10,12 @@ namespace cairn::server {
 namespace {
 constexpr Duration kReplyPause = 10 * kMillisecond;
 
-bool content(const consensus::Output& out) {
+bool is_empty_output(const consensus::Output& out) {
   return out.writes.empty() && out.send_now.empty() && out.send_after.empty() && out.committed.empty() &&
          out.reads.empty() && out.need_snapshot.empty() && out.events.empty() && !out.status_changed;
 }
 
-storage::LogEntry stored(const consensus::Entry& entry) {
+storage::LogEntry to_storage_entry(const consensus::Entry& entry) {
   return {entry.index, entry.term, static_cast<uint8_t>(entry.type), entry.time_ms, entry.payload};
 }
 
@@ -36,7 +36,7 @@ LogDriver::LogDriver(const ReplicaState& replica, LogDriverOwner& owner, std::un
 void LogDriver::step(const consensus::Input& input) {
   core_->step(replica_.loop.now(), input, *out_);
   replica_.touch();  // The core's next deadline may have changed.
-  carry_out();
+  process_core_output();
 }
 
 std::optional<LogIndex> LogDriver::propose(Instant now, consensus::Proposal proposal) {
@@ -74,9 +74,9 @@ void LogDriver::write(const consensus::Output& out) {
   storage::SharedLog& log = replica_.host.log();
   for (const consensus::LogOp& op : out.writes) {
     if (const auto* append = std::get_if<consensus::AppendOp>(&op)) {
-      log.append(replica_.range, stored(append->entry));
+      log.append(replica_.range, to_storage_entry(append->entry));
     } else if (const auto* slot = std::get_if<consensus::PutSlotOp>(&op)) {
-      log.put_slot(replica_.range, stored(slot->entry));
+      log.put_slot(replica_.range, to_storage_entry(slot->entry));
     } else if (const auto* hard = std::get_if<consensus::HardStateOp>(&op)) {
       log.hard_state(replica_.range,
                      {hard->state.term, hard->state.voted_for, hard->state.voted_incarnation, hard->state.commit});
@@ -96,13 +96,13 @@ void LogDriver::write(const consensus::Output& out) {
 bool LogDriver::rewrite_entries() {
   if (carrying_out_ || !out_->writes.empty()) return false;  // The core is ahead of the shared log.
   std::vector<storage::LogEntry> tail;
-  for (const consensus::Entry& entry : core_->stored_entries()) tail.push_back(stored(entry));
+  for (const consensus::Entry& entry : core_->stored_entries()) tail.push_back(to_storage_entry(entry));
   const bool has_slots = consensus::protocol_of(replica_.shape.keyspace_id) == consensus::Protocol::kMultiPaxos;
   const auto order = has_slots ? storage::EntryOrder::kSlots : storage::EntryOrder::kAppended;
   return !tail.empty() && replica_.host.log().rewrite_tail(replica_.range, tail, order);
 }
 
-void LogDriver::send_durable(consensus::Envelope envelope) {
+void LogDriver::send_or_delay_ack(consensus::Envelope envelope) {
   const auto* reply = is_weak(rule_.mode) ? std::get_if<consensus::AppendReply>(&envelope.message) : nullptr;
   if (reply == nullptr || !reply->ok) {
     send_delayed_ack();
@@ -136,10 +136,10 @@ void LogDriver::record_events() {
   out_->protocol_events.clear();
 }
 
-void LogDriver::carry_out() {
+void LogDriver::process_core_output() {
   if (std::exchange(carrying_out_, true)) return;
   if (paused_reply_ && replica_.loop.now() >= pause_until_) send_delayed_ack();
-  for (record_events(); !content(*out_); record_events()) {
+  for (record_events(); !is_empty_output(*out_); record_events()) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
     if (out.status_changed) owner_.core_changed();
@@ -147,7 +147,7 @@ void LogDriver::carry_out() {
     write(out);
     for (consensus::GatedMessage& gated : out.send_after) {
       if (gated.gate <= durable_seq_) {
-        send_durable(std::move(gated.envelope));
+        send_or_delay_ack(std::move(gated.envelope));
       } else {
         const auto* reply = tells_in_memory_ ? std::get_if<consensus::AppendReply>(&gated.envelope.message) : nullptr;
         if (reply != nullptr && reply->ok) send(gated.envelope.to, consensus::InMemory{reply->term, reply->match});
@@ -166,8 +166,8 @@ void LogDriver::carry_out() {
   carrying_out_ = false;
 }
 
-void LogDriver::rest() {
-  if (!carrying_out_ && content(*out_)) outputs_ = {};
+void LogDriver::release_idle_buffers() {
+  if (!carrying_out_ && is_empty_output(*out_)) outputs_ = {};
 }
 
 bool LogDriver::report_applied() {
@@ -190,7 +190,7 @@ void LogDriver::durable(LogPosition position) {
   if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
     traced.durable(replica_.range, reached);
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
-    send_durable(std::move(gated_.front().envelope));
+    send_or_delay_ack(std::move(gated_.front().envelope));
     gated_.pop_front();
   }
   step(consensus::StorageDone{reached});

@@ -40,17 +40,17 @@ class LogDriver {
 
   // Gives the core an input, and carries out its output.
   void step(const consensus::Input& input);
-  // Returns the index of the new entry. None: it is certainly not in the log. Call carry_out() afterwards.
+  // Returns the index of the new entry. None: it is certainly not in the log. Call process_core_output() afterwards.
   std::optional<LogIndex> propose(Instant now, consensus::Proposal proposal);
   // Carries out the output of the core, and the output that follows from that, until there is none. A nested call does
   // nothing, because the outer call continues.
-  void carry_out();
+  void process_core_output();
 
   // Appends this replica's entries to the shared log again, so that old segments can be deleted. False: nothing was
   // written. Requires: no snapshot is being installed, because the core's entries would then be outdated.
   bool rewrite_entries();
 
-  void rest();  // Frees the buffers of an idle replica.
+  void release_idle_buffers();  // Frees the buffers of an idle replica.
 
   // Reports that the shared log is durable below `position`. If later writes are open, it asks the host for another
   // call.
@@ -70,7 +70,7 @@ class LogDriver {
  private:
   void write(const consensus::Output& out);
   void send(NodeId to, const consensus::Message& message) const;
-  void send_durable(consensus::Envelope envelope);
+  void send_or_delay_ack(consensus::Envelope envelope);
   void send_delayed_ack();
   void record_events();
 

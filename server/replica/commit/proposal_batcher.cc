@@ -28,7 +28,7 @@ uint64_t writer_of(const CommandCall& call) {
 bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
 
 [[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
-  replica.traces.entries().await(trace, replica.range, replica.leaderships, replica.convergent());
+  replica.traces.entries().trace_next_proposal(trace, replica.range, replica.leaderships, replica.convergent());
 }
 
 // Adds to the trace what the reply of a read waits for. An eventually consistent replica has no leadership to confirm.
@@ -144,7 +144,7 @@ uint64_t ProposalBatcher::record_noop_write(const CommandCall& call, std::string
   if (std::ranges::none_of(notices, is_message)) {
     // The forwarding node asks for a receipt of a read only if it expects a short reply, and then relies on getting it.
     const size_t reply_max = (call.spec->flags & kWrite) != 0 ? WriteReceipts::kIdleReplyMax : WriteReceipts::kReplyMax;
-    replica_.write_receipts.add_idle(call.target.node, call.target.id, reply, has_open(), reply_max);
+    replica_.write_receipts.add_for_noop_write(call.target.node, call.target.id, reply, has_open(), reply_max);
     return 0;
   }
   replica_.write_receipts.add(call.target.node, call.target.id, reply);
@@ -161,13 +161,14 @@ ReplyDelivery ProposalBatcher::repeat_write(const CommandCall& call, RespWriter&
   reply.bulk(first_reply);
   const Durability mode = gate_.rule().mode_for(call.target.consistency, true);
   if (mode != Durability::kAll && mode != Durability::kSemiSync) return ReplyDelivery::kWritten;
-  repeat(call, {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
+  reply_from_receipt(call,
+                     {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
   reply.rollback(start);
   return ReplyDelivery::kDeferred;
 }
 
 // The repeated reply acknowledges a write, so it waits for the same durability as the original one.
-void ProposalBatcher::repeat(const CommandCall& call, const Receipt& receipt) {
+void ProposalBatcher::reply_from_receipt(const CommandCall& call, const Receipt& receipt) {
   ReplyGate::Reply reply(call, receipt.reply, next_order(), 0);
   reply.writes = true;
   if (receipt.batch > done_) return gate_.add(std::move(reply), receipt.batch);
@@ -206,26 +207,26 @@ void ProposalBatcher::release_notices() {
   }
 }
 
-bool ProposalBatcher::awaits_commits(size_t bytes) const {
+bool ProposalBatcher::must_wait_for_log(size_t bytes) const {
   return replica_.core().may_propose() ? !replica_.core().has_room(bytes) : !pending_.empty();
 }
 
 // If the log cannot take the batch now, it stays open and is proposed later. New writes wait meanwhile.
 void ProposalBatcher::propose_open(Task when_applied) {
   if (when_applied) after(evaluator_.pending().batch_number(), std::move(when_applied));
-  if (!has_open() || life_.over() || awaits_commits(open_bytes())) return;
+  if (!has_open() || life_.over() || must_wait_for_log(open_bytes())) return;
   if (!append(evaluator_.pending().take_batch())) refused_();
-  replica_.log.carry_out();
+  replica_.log.process_core_output();
 }
 
 void ProposalBatcher::propose_time() {
   if (newest() != 0 || life_.over() || !replica_.core().may_propose()) return;
   evaluator_.pending().open_batch();
   if (!append(evaluator_.pending().take_batch())) refused_();
-  replica_.log.carry_out();
+  replica_.log.process_core_output();
 }
 
-bool ProposalBatcher::admits_effects(uint64_t evaluated_under) const {
+bool ProposalBatcher::is_import_fence_unchanged(uint64_t evaluated_under) const {
   return is_same_fence(evaluated_under, replica_.retention.import);
 }
 
@@ -234,12 +235,12 @@ void ProposalBatcher::propose(const CommandCall& call, std::string payload, Repl
   if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
   if (call.target.trace != 0) trace_next_entry(replica_, call.target.trace);
   in_log = append(std::move(payload));
-  in_log ? gate_.add_long(call, std::move(reply)) : refused_();
-  replica_.log.carry_out();
+  in_log ? gate_.hold_until_applied(call, std::move(reply)) : refused_();
+  replica_.log.process_core_output();
 }
 
 bool ProposalBatcher::append(std::string payload) {
-  if (feed_.open_bytes() != 0) feed_.seal(payload);
+  if (feed_.open_bytes() != 0) feed_.append_captured_events(payload);
   const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
   // A request for a receipt proves that the cluster level supports receipts, even if this node has not learned that
   // yet.
@@ -247,8 +248,8 @@ bool ProposalBatcher::append(std::string payload) {
       (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||
       replica_.write_receipts.open_bytes() > 0;
   const Term term = replica_.core().term();
-  std::string receipts = answerable ? replica_.write_receipts.take_open(term) : std::string();
-  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_open(), stamp, receipts);
+  std::string receipts = answerable ? replica_.write_receipts.take_unproposed(term) : std::string();
+  DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_unproposed(), stamp, receipts);
   const size_t bytes = payload.size();
   const Instant now = replica_.loop.now();
   replica_.clock.led(turn_ms_, now);
@@ -311,7 +312,7 @@ void ProposalBatcher::round_done(uint64_t round) {
   if (life_.over()) return;
   gate_.confirm_round(round);
   release_notices();
-  gate_.release_rounds();
+  gate_.release_confirmed_reads();
 }
 
 uint64_t ProposalBatcher::newest() const {

@@ -43,7 +43,7 @@ class ProposalBatcher {
   ReplyDelivery settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start, uint64_t order,
                             uint64_t seen_batch = 0, Notices notices = {});
   // Answers a repeated blocking command with the reply that was recorded at its first run.
-  void repeat(const CommandCall& call, const Receipt& receipt);
+  void reply_from_receipt(const CommandCall& call, const Receipt& receipt);
   // Answers a kOutcomeCommand about a write that is applied. The answer may have to wait for more replicas.
   ReplyDelivery repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply);
   // Queues the pub/sub messages and cache invalidations of a command whose operations are in the open batch, or become
@@ -60,13 +60,13 @@ class ProposalBatcher {
   void force_entry();  // Makes sure that the open batch becomes an entry, even if no command has effects in it.
   // True: a batch of this size must wait. The log has no room, or it would refuse the batch, as during a transfer of
   // leadership, and a refusal would leave the pending writes in doubt.
-  bool awaits_commits(size_t bytes) const;
+  bool must_wait_for_log(size_t bytes) const;
   void propose_open(Task when_applied = {});  // Proposes the open batch, unless it is empty or has to wait.
   // Proposes an entry without effects that tells the replicas the time, unless another entry is on its way.
   void propose_time();
   // Whether effects may still enter the log that were evaluated while the import `evaluated_under` (or none) was
   // active. Background commands and transactions must check this, because an import may have begun or ended since.
-  bool admits_effects(uint64_t evaluated_under) const;
+  bool is_import_fence_unchanged(uint64_t evaluated_under) const;
   // Proposes the effects of a long command as an entry of their own. `in_log` becomes true as soon as the log has taken
   // them, before any reply leaves. Requires: the open batch is empty.
   void propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);

@@ -64,7 +64,7 @@ class ReplicaReplies {
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // Tells the forwarding node that its command is in a queue that makes progress, so that it does not time out. The
   // host calls no replica inside this call.
-  virtual void still_queued(const ReplyTarget& target) = 0;
+  virtual void send_queued_keepalive(const ReplyTarget& target) = 0;
   // Hands a command that certainly had no effect here to whoever leads now. Calls come in the order of arrival.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
@@ -126,9 +126,9 @@ class ReplicaHost {
   // Reports operations of the system range that the tablet has applied, in the order of the log.
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
-  virtual void marked(Replica& replica, uint64_t cut) = 0;
+  virtual void on_marker_applied(Replica& replica, uint64_t cut) = 0;
   // Reports that an import or restore had locked the replica's keyspace as of this index of the system range.
-  virtual void heard_of_fence(Replica& replica, LogIndex system_index) = 0;
+  virtual void on_fence_seen_in_log(Replica& replica, LogIndex system_index) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
   virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
   // Passes the request of an operator to the leader of the system range on this node.

@@ -91,7 +91,7 @@ void ReplyGate::add_committed(Reply reply, LogIndex index) {
   short_.back().replies.push_back(std::move(reply));
 }
 
-void ReplyGate::add_long(const CommandCall& call, Reply reply) {
+void ReplyGate::hold_until_applied(const CommandCall& call, Reply reply) {
   CAIRN_ASSERT(!proposed_.empty() && proposed_.back().after_applied.empty());
   note_consistency(reply.target);
   if (has_local_waiter(reply.target)) reply.number = proposed_.back().commands.add(call);
@@ -115,7 +115,7 @@ void ReplyGate::committed(Instant now) {
   if (!batch.after_applied.empty())
     unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
   release_committed(std::move(batch), now);
-  release_rounds(now);
+  release_confirmed_reads(now);
 }
 
 void ReplyGate::applied(uint64_t batch) {
@@ -145,7 +145,7 @@ void ReplyGate::extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test
 // Releases the replies of a committed batch, except those whose durability needs more replicas.
 void ReplyGate::release_committed(Batch batch, Instant now) {
   if (watchful_) {
-    reach_ = rule_.reach(replica_.core(), in_memory_);
+    reach_ = rule_.reached_index_per_durability(replica_.core(), in_memory_);
     Batch kept{.index = batch.index, .since = batch.since};
     extract_replies_if(batch, kept.replies, [&](const Reply& reply) { return lacks_replicas(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
@@ -161,7 +161,7 @@ void ReplyGate::send_reply(Reply& reply, Instant now) {
   replica_.replies.deliver(reply.target, reply.text);
 }
 
-void ReplyGate::release_rounds(Instant now) {
+void ReplyGate::release_confirmed_reads(Instant now) {
   while (!rounds_.empty() && rounds_.begin()->first <= done_round_) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
@@ -170,9 +170,9 @@ void ReplyGate::release_rounds(Instant now) {
   }
 }
 
-void ReplyGate::open() {
+void ReplyGate::release_durable_writes() {
   if (!holds_writes()) return;
-  reach_ = rule_.reach(replica_.core(), in_memory_);
+  reach_ = rule_.reached_index_per_durability(replica_.core(), in_memory_);
   std::vector<Reply> leaving;
   const auto look_at = [&](Batch& batch) {
     const auto modes =
@@ -200,9 +200,9 @@ void ReplyGate::expire() {
   for (auto* batches : {&short_, &proposed_}) {
     for (Batch& batch : *batches) {
       const Duration waited = now - batch.since;
-      if (waited < rule_.limit(Durability::kAll)) continue;
-      extract_replies_if(batch, late,
-                         [&](const Reply& reply) { return reply.writes && waited >= rule_.limit(mode_of(reply)); });
+      if (waited < rule_.ack_timeout(Durability::kAll)) continue;
+      extract_replies_if(
+          batch, late, [&](const Reply& reply) { return reply.writes && waited >= rule_.ack_timeout(mode_of(reply)); });
     }
   }
   for (const Reply& reply : late) {

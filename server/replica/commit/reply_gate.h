@@ -139,7 +139,8 @@ class ReplyGate {
 
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
-  // True once a durability or consistency other than the default was used. Only then do open() and expire() have work.
+  // True once a durability or consistency other than the default was used. Only then do release_durable_writes() and
+  // expire() have work.
   bool has_custom_durability() const { return watchful_; }
   void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
@@ -151,11 +152,12 @@ class ReplyGate {
   // Keeps a reply until `batch`, which is open or proposed, commits. With batch 0 it waits only until a majority
   // confirms this leadership.
   void add(Reply reply, uint64_t batch);
-  // Keeps a reply that tells of a write that is committed at `index` or before. open() lets the reply leave.
+  // Keeps a reply that tells of a write that is committed at `index` or before. release_durable_writes() lets the reply
+  // leave.
   void add_committed(Reply reply, LogIndex index);
   // Keeps the reply of a long command whose batch was just proposed. Other commands cannot read its writes until they
   // are applied, so the reply also waits for applied().
-  void add_long(const CommandCall& call, Reply reply);
+  void hold_until_applied(const CommandCall& call, Reply reply);
   // True: the durability is so weak that a read which has seen this uncommitted batch need not wait for its commit.
   bool may_show(uint64_t batch, Consistency level) const {
     return batch <= passed_batch_ && is_weak(rule_.mode_for(level, false));
@@ -168,10 +170,11 @@ class ReplyGate {
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_rounds(Instant now = 0);  // Delivers the replies for which a majority has confirmed this leadership.
+  void release_confirmed_reads(
+      Instant now = 0);  // Delivers the replies for which a majority has confirmed this leadership.
 
-  void open();    // Delivers the replies that have reached their durability.
-  void expire();  // Answers with an error the writes that have not reached their durability in time.
+  void release_durable_writes();  // Delivers the replies that have reached their durability.
+  void expire();                  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
   bool awaits_more_replicas() const;  // True: some write needs more replicas than its commit does.
   // The newest entry that a reply or a read may have shown. With a weak durability it may not be committed yet.
@@ -193,7 +196,8 @@ class ReplyGate {
     std::vector<Reply> after_applied = {};  // The reply of a long command, which also waits for applied().
     // The writes whose replies have left before the commit: their connections and their order of arrival.
     std::vector<std::pair<Connection, uint64_t>> answered = {};
-    size_t modes_reached = 0;  // How many durability modes the batch had reached when open() last looked.
+    size_t modes_reached =
+        0;  // How many durability modes the batch had reached when release_durable_writes() last looked.
     // The term that is written into the entry, by which a later leader can tell whether it has committed. 0: the entry
     // names no term.
     Term term = {};

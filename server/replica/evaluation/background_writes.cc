@@ -20,7 +20,7 @@ bool is_chunk(std::string_view row_key) {
   return at != 0 && at < row_key.size() && row_key[at] == static_cast<char>(sharding::RowKind::kChunk);
 }
 
-void count_in(RowView::Effects& effects, size_t bytes) {
+void add_write_to_totals(RowView::Effects& effects, size_t bytes) {
   effects.bytes += bytes;
   ++effects.count;
 }
@@ -32,22 +32,22 @@ std::string_view version_prefix_of(std::string_view row_key) {
   return row_key[key_bytes] == static_cast<char>(sharding::RowKind::kIndex) ? "" : row_key.substr(0, end);
 }
 
-bool BackgroundWrites::is_fresh(std::string_view row_key) const {
+bool BackgroundWrites::is_row_of_new_version(std::string_view row_key) const {
   const std::string_view prefix = version_prefix_of(row_key);
   return !prefix.empty() && get_big_u64(&prefix[prefix.size() - sizeof(uint64_t)]) >= first_fresh_;
 }
 
 void BackgroundWrites::add(const storage::Op& op) {
   const size_t bytes = entry_bytes(op.key, op.value);
-  count_in(written_, bytes);
+  add_write_to_totals(written_, bytes);
   if (op.kind != storage::OpKind::kPrefixDelete) unsorted_.add(op);
-  if (is_fresh(op.key)) return;
-  count_in(left_, bytes);
+  if (is_row_of_new_version(op.key)) return;
+  add_write_to_totals(left_, bytes);
   const std::string_view version = version_prefix_of(op.key);
   if (version.empty()) return;
   auto share = by_version_.find(version);
   if (share == by_version_.end()) share = by_version_.emplace(version, Effects()).first;
-  count_in(share->second, bytes);
+  add_write_to_totals(share->second, bytes);
 }
 
 BackgroundWrites::Write& BackgroundWrites::write_of(const Overlay::SortedRow& row) {
@@ -77,7 +77,7 @@ BackgroundWrites::Write& BackgroundWrites::append(const storage::Op& op) {
 }
 
 // Accounts for a superseded write. Its bytes are not freed yet, because the command may still hold a view of them.
-void BackgroundWrites::retire(Write& write) {
+void BackgroundWrites::retire_superseded_write(Write& write) {
   overwritten_bytes_ += write.key.size() + write.value.size();
   sorted_bytes_ -= write.key.size() + write.value.size();
   if (write.is_void) void_bytes_ -= write.key.size() + write.value.size();
@@ -91,7 +91,7 @@ void BackgroundWrites::mark_superseded(Write& write) {
 }
 
 void BackgroundWrites::uncount(const Write& write) {
-  if (is_fresh(write.key)) return;
+  if (is_row_of_new_version(write.key)) return;
   CAIRN_ASSERT(left_.count > 0 && left_.bytes >= entry_bytes(write.key, write.value));
   left_.bytes -= entry_bytes(write.key, write.value);
   --left_.count;
@@ -107,7 +107,7 @@ void BackgroundWrites::sort() {
     }
     Write& before = write_of(*at);
     if (before.place < chunks_end_ && !is_chunk(op.key)) mark_superseded(before);
-    retire(before);
+    retire_superseded_write(before);
     if (before.is_void) {
       at->newest = &append(op);
     } else {
@@ -141,7 +141,7 @@ void BackgroundWrites::put_chunks(LongString& text, size_t chunk_bytes) {
 
 void BackgroundWrites::copy(std::string_view from, std::string_view to, bool keep_source) {
   sort();
-  if (const std::string_view source = is_fresh(from) ? source_of(from) : from; !source.empty())
+  if (const std::string_view source = is_row_of_new_version(from) ? source_of(from) : from; !source.empty())
     copies_.emplace(to, Copy{std::string(source), copies_.size()});
   const auto moved = [&](std::string_view key) { return std::string(to).append(key.substr(from.size())); };
   for (auto at = removed_prefixes_.lower_bound(from); at != removed_prefixes_.end() && at->starts_with(from); ++at)
@@ -191,8 +191,8 @@ BackgroundWrites::Effects BackgroundWrites::written_under(std::string_view versi
   return found == by_version_.end() ? Effects() : found->second;
 }
 
-void BackgroundWrites::take(storage::WriteBatch& effects,
-                            const std::function<void(std::string_view, std::string_view)>& copy) {
+void BackgroundWrites::drain_into(storage::WriteBatch& effects,
+                                  const std::function<void(std::string_view, std::string_view)>& copy) {
   std::map<size_t, std::pair<std::string_view, std::string_view>> in_order;
   for (const auto& [to, from] : copies_) {
     if (!from.is_void) in_order[from.place] = {from.source, to};

@@ -35,7 +35,7 @@ class BackgroundWrites {
   void remove_prefix(std::string_view prefix);
   void put_chunks(LongString& text, size_t chunk_bytes);
   // Copies the rows under the version prefix `from` to the fresh version prefix `to`. Only rows that this evaluation
-  // has written are copied now. take() reports the copy of the committed rows.
+  // has written are copied now. drain_into() reports the copy of the committed rows.
   void copy(std::string_view from, std::string_view to, bool keep_source);
 
   // Returns the last write of the row, or null. Its bytes stay valid until release_overwritten(), even if the row is
@@ -46,7 +46,7 @@ class BackgroundWrites {
   // If this version is a copy, returns the prefix under which its committed rows still lie. Otherwise it is empty.
   std::string_view source_of(std::string_view version_prefix) const;
 
-  bool is_fresh(std::string_view row_key) const;
+  bool is_row_of_new_version(std::string_view row_key) const;
   Effects written() const { return written_; }  // Counts every write, also those that were overwritten.
   // True: the writes stay within `most`, counting only the last write of each row, and no rows of versions that this
   // command has created.
@@ -57,7 +57,7 @@ class BackgroundWrites {
   // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. Rows are ordered by their
   // first write, which decides the order in which blocked clients are woken. But a row always follows the chunks of
   // long strings that it may refer to, as leaders below kListedChunksLevel expect.
-  void take(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
+  void drain_into(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
 
  private:
   struct Write : Overlay::Row {
@@ -77,7 +77,7 @@ class BackgroundWrites {
   Write& append(const storage::Op& op);
   void fill(Write& write, const storage::Op& op);
   void uncount(const Write& write);
-  void retire(Write& write);
+  void retire_superseded_write(Write& write);
   void mark_superseded(Write& write);
   static Write& write_of(const Overlay::SortedRow& row);
 

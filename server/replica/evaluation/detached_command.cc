@@ -35,7 +35,7 @@ void BulkRows::take_from(storage::WriteBatch& effects, const BackgroundWrites& o
   effects.mutable_bytes().assign(kBatchHeader, '\0');
   storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
   for (storage::Op op; reader.next(op);) {
-    if (!own.is_fresh(op.key)) {
+    if (!own.is_row_of_new_version(op.key)) {
       effects.add(op);
       continue;
     }
@@ -133,7 +133,7 @@ void DetachedCommand::evaluate() {
     notices.clear();
     return effects_.reset();
   }
-  own.take(effects_, [this](std::string_view from, std::string_view to) { bulk_.add_copy(from, to); });
+  own.drain_into(effects_, [this](std::string_view from, std::string_view to) { bulk_.add_copy(from, to); });
   const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
   if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, own);
   if (effects_.count() + (bulk_.empty() ? 0 : 1) + (feed_bytes() != 0 ? kFeedRowsMax : 0) <= kEntryOperationsMax)

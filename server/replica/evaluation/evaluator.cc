@@ -131,7 +131,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
       vector_cache_.clear();
     }
     if (!watched_.empty() || !vector_cache_.empty())
-      note_changes(std::string_view(pending_.batch.bytes()).substr(mark.bytes));
+      invalidate_watches_and_vectors(std::string_view(pending_.batch.bytes()).substr(mark.bytes));
     return result;
   }
   pending_.batch.rollback(mark);
@@ -228,9 +228,9 @@ bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   return pending_.batch.count() != before;
 }
 
-void Evaluator::note_detached(std::string_view operations, const DatabaseUse& use) {
+void Evaluator::record_background_effects(std::string_view operations, const DatabaseUse& use) {
   ++evaluation_;
-  if (!watched_.empty() || !vector_cache_.empty()) note_changes(operations);
+  if (!watched_.empty() || !vector_cache_.empty()) invalidate_watches_and_vectors(operations);
   if (!use.mapped) return;
   vector_cache_.clear();
   epochs_.changed(use.changed, evaluation_);
@@ -246,7 +246,7 @@ void Evaluator::note_detached(std::string_view operations, const DatabaseUse& us
 }
 
 // Reports the writes of this evaluation to the WATCH table and to the cache of vectors.
-void Evaluator::note_changes(std::string_view operations) {
+void Evaluator::invalidate_watches_and_vectors(std::string_view operations) {
   storage::BatchReader written(operations);
   storage::Op op;
   while (written.next(op)) {

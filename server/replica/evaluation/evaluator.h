@@ -133,7 +133,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   // Adds effects that belong to no command. False: `effects` has written nothing.
   bool write(const std::function<void(RowView&)>& effects);
   // Reports effects that were evaluated in the background, and become the next log entry.
-  void note_detached(std::string_view operations, const DatabaseUse& use);
+  void record_background_effects(std::string_view operations, const DatabaseUse& use);
   void reserve_versions(uint64_t last) { version_counter_ = std::max(version_counter_, last); }
 
   PendingEffects& pending() { return pending_; }
@@ -201,7 +201,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state, bool may_write);
   void begin(EvaluationState* state);
   EvalStatus update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
-  void note_changes(std::string_view operations);
+  void invalidate_watches_and_vectors(std::string_view operations);
 
   const sharding::RangeDescriptor& bounds_;
   const ReplicaOptions& options_;

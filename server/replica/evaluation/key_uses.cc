@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-void KeyUses::follow(KeyUseTable* table, KeyspaceId keyspace, EvictionPolicy policy) {
+void KeyUses::set_table_and_policy(KeyUseTable* table, KeyspaceId keyspace, EvictionPolicy policy) {
   keyspace_ = keyspace;
   policy_ = policy;
   if (std::exchange(table_, table) == nullptr) begin_leading();
@@ -23,7 +23,7 @@ void KeyUses::begin_leading() {
 
 uint64_t KeyUses::hash_of(std::string_view key) const { return hash64(key, keyspace_.value); }
 
-KeyUse KeyUses::of_hash(uint64_t hash) const {
+KeyUse KeyUses::use_by_key_hash(uint64_t hash) const {
   const std::optional<KeyUse> known = table_->find(hash);
   return known ? *known : table_->unused_since(since_);
 }

@@ -13,7 +13,7 @@ class KeyUseTable;
 class KeyUses {
  public:
   // `table` is null unless the policy needs it. It outlives every later call.
-  void follow(KeyUseTable* table, KeyspaceId keyspace, EvictionPolicy policy);
+  void set_table_and_policy(KeyUseTable* table, KeyspaceId keyspace, EvictionPolicy policy);
   bool active() const { return table_ != nullptr; }
   // Reports an election. From now on a key that the table lacks counts as last used at this moment.
   void begin_leading();
@@ -22,8 +22,8 @@ class KeyUses {
   // Notes a command that has run. `wrote`: it had effects. `used`: the keys that its scripts have used.
   void note(const CommandCall& call, bool wrote, const KeyNames& used = {}) const;
   uint64_t hash_of(std::string_view key) const;
-  KeyUse of(std::string_view key) const { return of_hash(hash_of(key)); }
-  KeyUse of_hash(uint64_t hash) const;
+  KeyUse of(std::string_view key) const { return use_by_key_hash(hash_of(key)); }
+  KeyUse use_by_key_hash(uint64_t hash) const;
   void prefetch(std::string_view key) const;
 
  private:

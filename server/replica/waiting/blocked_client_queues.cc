@@ -15,7 +15,7 @@ namespace cairn::server {
 namespace {
 // Returns the name of the queue (line) in which a client waits for a key. It includes the database, because keys of the
 // same name share one table of lines.
-std::string line_of(const Wait& wait, KeyPlace place) {
+std::string wait_queue_name(const Wait& wait, KeyPlace place) {
   if (!wait.takes()) return {};
   std::string line = std::string(1, static_cast<char>(place.database)).append(to_string(wait.type));
   // Only the first client of a line is woken, so all clients of a line must be able to claim the same entries.
@@ -32,7 +32,7 @@ Waiter* BlockedClientQueues::find(const ClientId& client) {
   return found == waiters_.end() ? nullptr : &found->second;
 }
 
-bool BlockedClientQueues::admit(const BlockingTicket& ticket) {
+bool BlockedClientQueues::record_attempt_if_latest(const BlockingTicket& ticket) {
   for (const auto* attempts : {&attempts_, &earlier_attempts_}) {
     const auto latest = attempts->find(ticket.client);
     if (latest != attempts->end() && latest->second > ticket.attempt) return false;
@@ -45,7 +45,7 @@ bool BlockedClientQueues::has_woken_competitor(KeyPlace place, const Wait& wait)
   return !empty() && wait.takes() && std::ranges::any_of(wait.keys, [&](std::string_view key) {
     const auto lines = lines_.find(meta_key_of(place.keyspace, key));
     if (lines == lines_.end()) return false;
-    const auto line = lines->second.by_name.find(line_of(wait, place));
+    const auto line = lines->second.by_name.find(wait_queue_name(wait, place));
     return line != lines->second.by_name.end() &&
            waiters_.at(line->second.begin()->second).keys.find(key)->second.woken;
   });
@@ -65,8 +65,8 @@ bool BlockedClientQueues::has_found_nothing(const Waiter& waiter) const {
 void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, Keys keys, Instant now) {
   const BlockingTicket& ticket = attempt.ticket;
   CAIRN_ASSERT(!waiters_.contains(ticket.client));
-  Waiter& waiter =
-      waiters_[ticket.client] = {ticket, OwnedCommand(call), line_of(attempt.wait, call.place), {}, now + kWaiterLease};
+  Waiter& waiter = waiters_[ticket.client] = {
+      ticket, OwnedCommand(call), wait_queue_name(attempt.wait, call.place), {}, now + kWaiterLease};
   waiter.unchecked = keys == Keys::kUnchecked;
   // In reverse order, because each woken key goes to the front and the first key must be checked first.
   for (size_t index = attempt.wait.keys.size(); index-- > 0;) {

@@ -43,7 +43,7 @@ class BlockedClientQueues {
   Waiter* find(const ClientId& client);
 
   // Notes the number of the attempt. False: a later attempt of the same client has come already.
-  bool admit(const BlockingTicket& ticket);
+  bool record_attempt_if_latest(const BlockingTicket& ticket);
   // True: an earlier client is woken, and is about to take what this one asks for.
   bool has_woken_competitor(KeyPlace place, const Wait& wait) const;
   // True: this leader has found the waiter's keys empty. Otherwise they may have had elements since the command came.

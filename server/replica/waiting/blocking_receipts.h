@@ -39,7 +39,9 @@ class BlockingReceipts {
   // The leader adds a receipt to its open batch, whose number is `batch`.
   void add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch);
   size_t open_bytes() const { return open_.empty() ? 0 : open_.size() + sizeof(uint32_t); }
-  std::string take_open() { return std::exchange(open_, {}); }  // Returns the encoded receipts for the next entry.
+  std::string take_unproposed() {
+    return std::exchange(open_, {});
+  }                       // Returns the encoded receipts for the next entry.
   void forget_pending();  // Drops the receipts that are not applied, when the leader gives up its pending writes.
 
   // Every replica calls this for each entry that it applies.

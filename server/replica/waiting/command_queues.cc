@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-void CommandQueues::recount(uint64_t before, uint64_t after) {
+void CommandQueues::adjust_queued_bytes(uint64_t before, uint64_t after) {
   CAIRN_ASSERT(before <= bytes_ && bytes_ <= node_bytes_);
   bytes_ = bytes_ - before + after;
   node_bytes_ = node_bytes_ - before + after;
@@ -21,7 +21,7 @@ WaitingCommand* CommandQueues::add(const CommandCall& call) {
   waiting.id = next_id_++;
   waiting.command_bytes = command.size();
   waiting.command = std::move(command);
-  recount(0, waiting.command_bytes);
+  adjust_queued_bytes(0, waiting.command_bytes);
   keys_.add(waiting.id, call);
   return &waiting;
 }
@@ -62,12 +62,12 @@ WaitingCommand* CommandQueues::find(uint64_t id) {
 }
 
 void CommandQueues::set_chunked_bytes(WaitingCommand& waiting, uint64_t bytes) {
-  recount(std::exchange(waiting.chunked_bytes, bytes), bytes);
+  adjust_queued_bytes(std::exchange(waiting.chunked_bytes, bytes), bytes);
 }
 
 void CommandQueues::remove(WaitingCommand& waiting) {
   const uint64_t id = waiting.id;
-  recount(waiting.command_bytes + waiting.chunked_bytes, 0);
+  adjust_queued_bytes(waiting.command_bytes + waiting.chunked_bytes, 0);
   std::vector<uint64_t> next;
   keys_.remove(id, next);
   ready_.insert(ready_.end(), next.begin(), next.end());
@@ -76,7 +76,7 @@ void CommandQueues::remove(WaitingCommand& waiting) {
 }
 
 CommandQueues::Commands CommandQueues::take_all() {
-  recount(bytes_, 0);
+  adjust_queued_bytes(bytes_, 0);
   ready_.clear();
   for_admission_.clear();
   for_log_.clear();

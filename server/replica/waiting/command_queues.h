@@ -141,7 +141,7 @@ class CommandQueues {
   LazyQueue<uint64_t>& line(WaitsFor reason) {
     return reason == WaitsFor::kAdmission ? for_admission_ : reason == WaitsFor::kLog ? for_log_ : for_lock_;
   }
-  void recount(uint64_t before, uint64_t after);
+  void adjust_queued_bytes(uint64_t before, uint64_t after);
 
   const uint64_t bytes_max_, node_bytes_max_;
   uint64_t bytes_ = 0;

@@ -47,7 +47,7 @@ void KeyChangeWaiters::expire(Instant now) {
 }
 
 // Ends all reservations of the key for clients of `node`, because that node queues their attempts behind the first.
-bool KeyChangeWaiters::redeem(std::string_view key, NodeId node) {
+bool KeyChangeWaiters::end_reservations(std::string_view key, NodeId node) {
   const size_t before = reservations_.size();
   for (auto [at, end] = reservations_.equal_range(key); at != end;)
     at = Decoder(at->second.client).varint() == node.value ? reservations_.erase(at) : std::next(at);

@@ -37,7 +37,7 @@ class KeyChangeWaiters {
   bool any_reserved() const { return !reservations_.empty(); }
   bool is_reserved(std::string_view key) const { return reservations_.contains(key); }
   // Ends the reservations of the key for the clients of `node`, whose attempt has come. False: there were none.
-  bool redeem(std::string_view key, NodeId node);
+  bool end_reservations(std::string_view key, NodeId node);
 
  private:
   struct ChangeWaiter {

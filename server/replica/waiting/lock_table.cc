@@ -37,14 +37,14 @@ LockTable::Holder& LockTable::add(Holder holder) {
   return added;
 }
 
-void LockTable::take(Holder& holder, std::string_view key) {
+void LockTable::lock_key(Holder& holder, std::string_view key) {
   auto& holders = by_key_[std::string(key)];
   if (std::ranges::find(holders, &holder) != holders.end()) return;
   holders.push_back(&holder);
   holder.keys.emplace_back(key);
 }
 
-void LockTable::keep_only_keys(Holder& holder) {
+void LockTable::downgrade_to_key_locks(Holder& holder) {
   if (whole_ != &holder) return;
   whole_ = nullptr;
   holder.mode = LockMode::kExclusive;

@@ -60,10 +60,10 @@ class LockTable {
   const Holder* conflicting_holder(std::string_view key, bool reads, const Holder* asking = nullptr) const;
   bool has(const Holder& holder, std::string_view key) const;
 
-  Holder& add(Holder holder);                       // Requires: the holder's id is new, and it has no keys yet.
-  void take(Holder& holder, std::string_view key);  // Locks the key. Requires: no other holder is in the way.
+  Holder& add(Holder holder);                           // Requires: the holder's id is new, and it has no keys yet.
+  void lock_key(Holder& holder, std::string_view key);  // Locks the key. Requires: no other holder is in the way.
   // Turns a lock on the whole range into exclusive locks on the keys that the holder has taken.
-  void keep_only_keys(Holder& holder);
+  void downgrade_to_key_locks(Holder& holder);
   void remove(const Holder& holder);  // Releases all locks of the holder, and destroys it.
 
  private:

@@ -13,13 +13,15 @@ constexpr std::string_view kReplyNotKept =
 constexpr size_t kIdleBytesMax = 64U << 10U;
 constexpr size_t kGroupOverhead = 64;
 
-uint64_t step_between(uint64_t from, uint64_t to) { return to >= from ? (to - from) * 2 : (from - to) * 2 - 1; }
-uint64_t after_step(uint64_t from, uint64_t step) { return step % 2 == 0 ? from + step / 2 : from - (step + 1) / 2; }
+uint64_t zigzag_delta_between(uint64_t from, uint64_t to) { return to >= from ? (to - from) * 2 : (from - to) * 2 - 1; }
+uint64_t apply_zigzag_delta(uint64_t from, uint64_t step) {
+  return step % 2 == 0 ? from + step / 2 : from - (step + 1) / 2;
+}
 
 std::optional<std::string_view> reply_in(std::string_view receipts, uint64_t wanted) {
   uint64_t request = 0;
   for (Decoder in(receipts); in.ok() && !in.at_end();) {
-    request = after_step(request, in.varint());
+    request = apply_zigzag_delta(request, in.varint());
     const std::string_view reply = in.bytes();
     if (in.ok() && request == wanted) return reply.empty() ? kPlainOk : reply;
   }
@@ -55,20 +57,20 @@ void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply)
   Origin& known = origins_[origin];
   std::string& out = known.open.receipts;
   const size_t before = out.size();
-  put_varint(out, step_between(std::exchange(known.last, request), request));
+  put_varint(out, zigzag_delta_between(std::exchange(known.last, request), request));
   if (reply == kPlainOk) reply = {};
   put_bytes(out, reply.size() > kReplyMax ? kReplyNotKept : reply);
   known.open.highest = std::max(known.open.highest, request);
   open_bytes_ += out.size() - before;
 }
 
-void WriteReceipts::add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
-                             size_t reply_max) {
-  if (!entry_follows && open_bytes_ > kIdleBytesMax) drop_open();
+void WriteReceipts::add_for_noop_write(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
+                                       size_t reply_max) {
+  if (!entry_follows && open_bytes_ > kIdleBytesMax) drop_unproposed();
   if (reply.size() <= reply_max && open_bytes_ <= kReplyMax) add(origin, request, reply);
 }
 
-std::string WriteReceipts::take_open(Term term) {
+std::string WriteReceipts::take_unproposed(Term term) {
   std::string out;
   put_varint(out, term.value);
   if (open_bytes_ == 0) return out;
@@ -78,11 +80,11 @@ std::string WriteReceipts::take_open(Term term) {
     for (const uint64_t part : {uint64_t{node.value}, origin.floor, origin.open.highest}) put_varint(out, part);
     put_bytes(out, origin.open.receipts);
   }
-  drop_open();
+  drop_unproposed();
   return out;
 }
 
-void WriteReceipts::drop_open() {
+void WriteReceipts::drop_unproposed() {
   for (auto& [node, origin] : origins_) {
     origin.last = origin.open.highest = 0;
     origin.open.receipts.clear();
@@ -99,7 +101,7 @@ void WriteReceipts::proposed(LogIndex index, std::string receipts) {
 }
 
 void WriteReceipts::forget_pending() {
-  drop_open();
+  drop_unproposed();
   proposed_.clear();
 }
 

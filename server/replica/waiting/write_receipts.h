@@ -51,11 +51,11 @@ class WriteReceipts {
   void add(NodeId origin, uint64_t request, std::string_view reply);  // The receipt goes into the next entry.
   // Adds the receipt of a command that has changed nothing. Such a receipt forces no log entry, so it may be dropped
   // unless `entry_follows`. A reply above `reply_max` gets no receipt.
-  void add_idle(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
-                size_t reply_max = kIdleReplyMax);
+  void add_for_noop_write(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
+                          size_t reply_max = kIdleReplyMax);
   size_t open_bytes() const { return open_bytes_; }     // The size of the receipts that wait for the next entry.
-  std::string take_open(Term term);                     // Encodes the term and the waiting receipts for the next entry.
-  void proposed(LogIndex index, std::string receipts);  // The log has taken the result of take_open() at `index`.
+  std::string take_unproposed(Term term);               // Encodes the term and the waiting receipts for the next entry.
+  void proposed(LogIndex index, std::string receipts);  // The log has taken the result of take_unproposed() at `index`.
   void forget_pending();  // Drops the receipts that are not applied, when the leader gives up its pending writes.
   // Tells what became of a write, and makes sure that its request is never admitted from now on. Requires: all entries
   // of earlier terms are applied.
@@ -83,7 +83,7 @@ class WriteReceipts {
     LazyQueue<Group> kept;   // The applied receipts, the oldest first.
   };
 
-  void drop_open();
+  void drop_unproposed();
   void drop_oldest(Origin& origin);
   void note_term(Term term, LogIndex index);
   bool is_pending(NodeId origin, uint64_t request) const;

@@ -23,14 +23,14 @@ void WrittenKeys::end_run(Run run) {
   if (runs_.empty()) written_ = decltype(written_)();
 }
 
-void WrittenKeys::note(std::string_view key_prefix) {
-  note_staged(key_prefix);
+void WrittenKeys::record_write(std::string_view key_prefix) {
+  record_staged_write(key_prefix);
   last_write_ = newest_;
 }
 
-void WrittenKeys::note_staged(std::string_view key_prefix) {
+void WrittenKeys::record_staged_write(std::string_view key_prefix) {
   CAIRN_ASSERT(has_runs());
-  if (written_.size() >= keys_max_) make_room();
+  if (written_.size() >= keys_max_) prune_old_writes();
   written_[hash_of_written(key_prefix)] = newest_;
 }
 
@@ -41,7 +41,7 @@ bool WrittenKeys::was_written(std::string_view key_prefix, Run run) const {
 }
 
 // While runs overlap, the table is never cleared. So first drop the writes that precede the oldest active run.
-void WrittenKeys::make_room() {
+void WrittenKeys::prune_old_writes() {
   boost::unordered::erase_if(written_, [oldest = *runs_.begin()](const auto& key) { return key.second < oldest; });
   if (2 * written_.size() <= keys_max_) return;
   written_.clear();

@@ -22,15 +22,15 @@ class WrittenKeys {
   bool has_runs() const { return !runs_.empty(); }
 
   // `key_prefix` is what all rows of the key begin with. Keys of one name count as one, whatever their databases are.
-  void note(std::string_view key_prefix);
+  void record_write(std::string_view key_prefix);
   // Notes staged rows of the key, which are not visible yet. They invalidate a run that used the key, but not one that
   // only listed keys.
-  void note_staged(std::string_view key_prefix);
+  void record_staged_write(std::string_view key_prefix);
   bool was_written(std::string_view key_prefix, Run run) const;
   bool any_was_written(Run run) const { return last_write_ >= run; }
 
  private:
-  void make_room();
+  void prune_old_writes();
 
   const size_t keys_max_;
   std::set<Run> runs_;

@@ -5,7 +5,7 @@ namespace {
 constexpr size_t kFrameWordsKept = 1024;
 }  // namespace
 
-bool CommandWriter::large_fits(const OwnedCommand& command) {
+bool CommandWriter::large_command_fits_frame(const OwnedCommand& command) {
   ForwardFrame frame;
   const Argv words = command.call(frame.argv).argv;
   if (words.data() != frame.argv.data()) frame.argv.assign(words.begin(), words.end());
@@ -38,7 +38,7 @@ void CommandWriter::send(const ForwardWay& way, const OwnedCommand& command, con
   frame_.trace = command.target().trace;
 
   std::vector<std::string> without_texts;
-  if (may_have_scripts && relay_.takes_script_names(way))
+  if (may_have_scripts && relay_.supports_script_names(way))
     without_texts = texts_.frames_of(way.to, *command.spec(), frame_);
   if (without_texts.empty()) relay_.send_command(way, frame_);
   for (std::string& frame : without_texts) relay_.send_command(way, std::move(frame));

@@ -21,13 +21,14 @@ class CommandWriter {
   explicit CommandWriter(Relay& relay) : relay_(relay) {}
 
   static bool fits(const OwnedCommand& command) {  // False: no frame can carry it.
-    return command.words() <= kForwardArgumentsMax && (command.size() <= kLargeFrameBytes || large_fits(command));
+    return command.words() <= kForwardArgumentsMax &&
+           (command.size() <= kLargeFrameBytes || large_command_fits_frame(command));
   }
   void send(const ForwardWay& way, const OwnedCommand& command, const Sending& sending);  // Requires: fits().
   void forget_texts(NodeId peer) { texts_.forget(peer); }  // The peer may lack the texts of scripts that it was sent.
 
  private:
-  static bool large_fits(const OwnedCommand& command);
+  static bool large_command_fits_frame(const OwnedCommand& command);
 
   Relay& relay_;
   ForwardFrame frame_;  // Reused for each command, to avoid allocations.

@@ -31,13 +31,16 @@ void ConnectionOrder::route_all() {
   for (const uint64_t session : overdue) withdraw(session);
   std::erase_if(outdated_, [this](const SessionRange& key) { return !has_pending_(key.first, key.second); });
   const auto is_held = [this](uint64_t session) {
-    return has_script(session) || (has_outdated(session) && !CAIRN_PLANTED("reroute-without-drain"));
+    return has_script(session) || (has_pending_in_outdated_range(session) && !CAIRN_PLANTED("reroute-without-drain"));
   };
-  unrouted_.offer(is_held, [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
+  unrouted_.resume_in_order(is_held,
+                            [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
 }
 
 void ConnectionOrder::expire() {
-  const auto is_behind_others = [this](uint64_t session) { return has_script(session) || has_outdated(session); };
+  const auto is_behind_others = [this](uint64_t session) {
+    return has_script(session) || has_pending_in_outdated_range(session);
+  };
   for (const ReplyTarget& target : unrouted_.take_expired(loop_.now(), is_behind_others)) {
     metrics_.expired.add_owned();
     host_.deliver(target, kNoRange);
@@ -46,7 +49,7 @@ void ConnectionOrder::expire() {
 
 void ConnectionOrder::note_new_ranges() { new_ranges_until_ = loop_.now() + kFirstElectionWithin; }
 
-bool ConnectionOrder::has_outdated(uint64_t session) const {
+bool ConnectionOrder::has_pending_in_outdated_range(uint64_t session) const {
   for (auto at = outdated_.lower_bound({session, RangeId{0}}); at != outdated_.end() && at->first == session; ++at) {
     if (has_pending_(session, at->second)) return true;
   }

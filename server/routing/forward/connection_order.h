@@ -42,7 +42,8 @@ class ConnectionOrder {
 
   // Whether a new command of the connection would overtake an earlier one unless it goes through enqueue().
   [[gnu::always_inline]] bool must_queue(uint64_t session) const {
-    return (unrouted_.size() > 0 && unrouted_.has(session)) || (!outdated_.empty() && has_outdated(session));
+    return (unrouted_.size() > 0 && unrouted_.has(session)) ||
+           (!outdated_.empty() && has_pending_in_outdated_range(session));
   }
   // Returns false if the command got an error instead, because its client has closed the connection.
   bool enqueue(uint64_t session, const CommandCall& call);
@@ -83,7 +84,7 @@ class ConnectionOrder {
   std::vector<ReplyTarget> forget(uint64_t session);
 
  private:
-  bool has_outdated(uint64_t session) const;
+  bool has_pending_in_outdated_range(uint64_t session) const;
   bool has_script(uint64_t session) const;
   bool has_script_before(const ReplyTarget& target) const;
   bool may_wait_after_close(uint64_t session);

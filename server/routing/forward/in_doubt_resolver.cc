@@ -11,38 +11,39 @@ namespace {
 constexpr Duration kAskAgainAfter = 5 * kMillisecond;
 constexpr Duration kPatienceWhileItRuns = 2 * kSecond;
 
-bool says(const ReplyHead& head, WriteStatus status) {
+bool reply_has_write_status(const ReplyHead& head, WriteStatus status) {
   return head.type == ':' && head.number == static_cast<int64_t>(status);
 }
 }  // namespace
 
 void InDoubtResolver::begin(InDoubtQuery query) {
-  loop_.run_later([this, shared = std::make_shared<const InDoubtQuery>(std::move(query))] { ask(shared); });
+  loop_.run_later(
+      [this, shared = std::make_shared<const InDoubtQuery>(std::move(query))] { query_write_outcome(shared); });
 }
 
-void InDoubtResolver::ask(const Shared& query) {
+void InDoubtResolver::query_write_outcome(const Shared& query) {
   if (loop_.now() >= query->deadline) return query->done(WriteStatus::kCannotTell, {});
   const std::string write = query->doubt.encode();
   const std::array<std::string_view, 2> argv{kOutcomeCommand.name, write};
   ask_({&kOutcomeCommand, argv, {}, 2, {{}, query->consistency}}, query->range, query->deadline,
-       [this, query](std::string_view reply) { answered(query, reply); });
+       [this, query](std::string_view reply) { on_outcome_reply(query, reply); });
 }
 
-void InDoubtResolver::answered(const Shared& query, std::string_view reply) {
+void InDoubtResolver::on_outcome_reply(const Shared& query, std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (outcome == Outcome::kShortOfCopies) return query->done(WriteStatus::kApplied, reply);
   const ReplyHead head = take_head(reply);
   if (head.type == '$') return query->done(WriteStatus::kApplied, head.text);
-  if (says(head, WriteStatus::kNotApplied)) return query->done(WriteStatus::kNotApplied, {});
-  if (says(head, WriteStatus::kNotYet) &&
+  if (reply_has_write_status(head, WriteStatus::kNotApplied)) return query->done(WriteStatus::kNotApplied, {});
+  if (reply_has_write_status(head, WriteStatus::kNotYet) &&
       !query->only_fences) {  // Forwarding limits the time that the write itself may take
     InDoubtQuery longer = *query;
     longer.deadline = std::max(longer.deadline, loop_.now() + kPatienceWhileItRuns);
-    return void(
-        loop_.run_after(kAskAgainAfter, [this, next = std::make_shared<const InDoubtQuery>(longer)] { ask(next); }));
+    return void(loop_.run_after(
+        kAskAgainAfter, [this, next = std::make_shared<const InDoubtQuery>(longer)] { query_write_outcome(next); }));
   }
   if (outcome == Outcome::kUnknown || outcome == Outcome::kNotApplied)
-    return void(loop_.run_after(kAskAgainAfter, [this, query] { ask(query); }));
+    return void(loop_.run_after(kAskAgainAfter, [this, query] { query_write_outcome(query); }));
   query->done(WriteStatus::kCannotTell, {});
 }
 

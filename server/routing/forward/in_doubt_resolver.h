@@ -27,7 +27,7 @@ struct InDoubtQuery {
 // Thread safety: on the range loop.
 class InDoubtResolver {
  public:
-  // Brings a call to the leader of the range, as RangeRouter::ask() does.
+  // Brings a call to the leader of the range, as RangeRouter::query_write_outcome() does.
   using Ask = std::function<void(const CommandCall&, RangeId, Instant deadline, std::function<void(std::string_view)>)>;
 
   InDoubtResolver(const Loop& loop, Ask ask) : loop_(loop), ask_(std::move(ask)) {}
@@ -35,8 +35,8 @@ class InDoubtResolver {
 
  private:
   using Shared = std::shared_ptr<const InDoubtQuery>;
-  void ask(const Shared& query);
-  void answered(const Shared& query, std::string_view reply);
+  void query_write_outcome(const Shared& query);
+  void on_outcome_reply(const Shared& query, std::string_view reply);
 
   const Loop& loop_;
   const Ask ask_;

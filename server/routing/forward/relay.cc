@@ -104,7 +104,7 @@ NodeId Relay::choose_relay_node(NodeId to, bool may_be_slow) const {
   return {};
 }
 
-NodeId Relay::hop_back(NodeId to) const {
+NodeId Relay::first_hop_for_reply(NodeId to) const {
   if (back_through_.empty()) return to;
   const auto through = back_through_.find(to);
   return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
@@ -124,7 +124,7 @@ void Relay::announce_features(const ForwardWay& way) {
          node_.directory.level() >= kForwardBatchesLevel;
 }
 
-bool Relay::takes_script_names(const ForwardWay& way) const {
+bool Relay::supports_script_names(const ForwardWay& way) const {
   return way.hop == way.to && !way.large && node_.directory.level() >= kScriptNamesLevel;
 }
 
@@ -150,7 +150,7 @@ void Relay::send_command(const ForwardWay& way, const ForwardFrame& frame) {
 
 void Relay::send_reply(NodeId to, const ForwardReplyFrame& frame) {
   const size_t bytes = frame.bytes_max();
-  const ForwardWay way{to, hop_back(to), bytes > kLargeFrameBytes};
+  const ForwardWay way{to, first_hop_for_reply(to), bytes > kLargeFrameBytes};
   if (!may_bundle(way, bytes)) return send(way, frame.encode());
   std::string* const open = sender_.find_bundle(to, FrameKind::kReplyBundle);
   FrameSender::add_to_bundle(open != nullptr ? *open : sender_.open_bundle(to, FrameKind::kReplyBundle), frame, bytes);
@@ -174,7 +174,7 @@ void Relay::forget_features_if_restarted(const PeerIdentity& from) {
   if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
 }
 
-bool Relay::takes_pieces(NodeId node) const {
+bool Relay::supports_reply_pieces(NodeId node) const {
   return features_.contains(node) && (features_.at(node).second & UnderstandsFrame::kPieces) != 0;
 }
 
@@ -208,7 +208,7 @@ void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& fra
   sender_.send(relay.to, std::string(frame.view()), large);
 }
 
-void Relay::reachable(NodeId peer, bool reachable) {
+void Relay::set_reachable(NodeId peer, bool reachable) {
   if (reachable) {
     unreached_since_.erase(peer);
   } else {

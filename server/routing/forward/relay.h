@@ -48,7 +48,7 @@ class Relay : DataPlanePart {
   // dead to force an election.
   NodeId hop_for_notices(NodeId to) const;
   // Returns where an answer for `to` goes first. It takes the route by which the last command of `to` has come.
-  NodeId hop_back(NodeId to) const;
+  NodeId first_hop_for_reply(NodeId to) const;
   // Sends a frame of a command or of its answer.
   void send(const ForwardWay& way, std::string frame);
   // Sends a command. Before the first command on a route, it tells the receiver which features this node has. Small
@@ -56,7 +56,7 @@ class Relay : DataPlanePart {
   void send_command(const ForwardWay& way, std::string frame);
   void send_command(const ForwardWay& way, const ForwardFrame& frame);
   void send_reply(NodeId to, const ForwardReplyFrame& frame);
-  bool takes_script_names(const ForwardWay& way) const;  // Whether scripts may travel without their texts.
+  bool supports_script_names(const ForwardWay& way) const;  // Whether scripts may travel without their texts.
   void connection_lost(NodeId hop, Channel channel);
 
   // Records which optional kinds of frames a peer has said that it understands (see UnderstandsFrame).
@@ -67,7 +67,8 @@ class Relay : DataPlanePart {
   // Call it for each command that a peer forwards. If the peer has restarted since it announced which kinds of frames
   // it understands, that announcement is dropped, because the peer may run another version now.
   void forget_features_if_restarted(const PeerIdentity& from);
-  bool takes_pieces(NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
+  bool supports_reply_pieces(
+      NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
   std::optional<RelayFrame> on_relay(const PeerIdentity& from, const SharedBytes& frame);
@@ -75,7 +76,7 @@ class Relay : DataPlanePart {
     if (!back_through_.empty()) back_through_.erase(from);
   }
   // Reports that the reachability of a peer has changed, or is known for the first time.
-  void reachable(NodeId peer, bool reachable);
+  void set_reachable(NodeId peer, bool reachable);
   void peer_lost(NodeId peer);  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
 
  private:

@@ -114,8 +114,8 @@ void ReceivedScriptTexts::add(NodeId peer, const ScriptTextFrame& frame) {
   bytes_ += frame.text.size();
 }
 
-std::shared_ptr<LongCommand> ReceivedScriptTexts::fill(NodeId peer, Argv words,
-                                                       std::span<const ForwardWithoutTextsFrame::Gap> gaps) const {
+std::shared_ptr<LongCommand> ReceivedScriptTexts::restore_script_texts(
+    NodeId peer, Argv words, std::span<const ForwardWithoutTextsFrame::Gap> gaps) const {
   const auto kept = peers_.find(peer);
   if (kept == peers_.end()) return nullptr;
   size_t own_bytes = 0;

@@ -63,7 +63,8 @@ class ReceivedScriptTexts {
   void add(NodeId peer, const ScriptTextFrame& frame);
   // Returns the arguments with the cached script texts put back. A text that is a whole argument is shared, not copied.
   // Returns null if a text is missing or a gap is malformed.
-  std::shared_ptr<LongCommand> fill(NodeId peer, Argv words, std::span<const ForwardWithoutTextsFrame::Gap> gaps) const;
+  std::shared_ptr<LongCommand> restore_script_texts(NodeId peer, Argv words,
+                                                    std::span<const ForwardWithoutTextsFrame::Gap> gaps) const;
   void forget(NodeId peer);
   size_t bytes() const { return bytes_; }
 

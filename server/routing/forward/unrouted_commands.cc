@@ -13,8 +13,8 @@ void UnroutedCommands::postpone(uint64_t session, Instant deadline) {
   if (const auto found = queues_.find(session); found != queues_.end()) found->second.postponed_to = deadline;
 }
 
-void UnroutedCommands::offer(const std::function<bool(uint64_t session)>& is_held,
-                             const std::function<bool(const CommandCall&, Instant deadline)>& resume) {
+void UnroutedCommands::resume_in_order(const std::function<bool(uint64_t session)>& is_held,
+                                       const std::function<bool(const CommandCall&, Instant deadline)>& resume) {
   std::vector<uint64_t> sessions;
   sessions.reserve(queues_.size());
   for (const auto& [session, queue] : queues_) sessions.push_back(session);

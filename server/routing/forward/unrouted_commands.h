@@ -25,8 +25,8 @@ class UnroutedCommands {
 
   // Offers the commands of each connection to `resume` in order, until `resume` returns false or `is_held` is true for
   // the connection. A `resume` that returns true may add and take commands.
-  void offer(const std::function<bool(uint64_t session)>& is_held,
-             const std::function<bool(const CommandCall&, Instant deadline)>& resume);
+  void resume_in_order(const std::function<bool(uint64_t session)>& is_held,
+                       const std::function<bool(const CommandCall&, Instant deadline)>& resume);
 
   // The three take functions remove commands, and return where their replies have to go.
   std::vector<ReplyTarget> take_expired(Instant now, const std::function<bool(uint64_t session)>& is_spared);

@@ -29,7 +29,7 @@ bool log_in(const ConnectionCall& call, std::string_view user, std::string_view 
   if (call.hub.users.audit) call.hub.users.audit({"login", user, call.client.peer_address, {}, "ok"});
   if (before->name == user) return true;
   Listeners& listeners = call.hub.listeners;
-  listeners.tracking.forget_cache(call.session);
+  listeners.tracking.invalidate_after_acl_change(call.session);
   if (!listeners.allows(call.client, *call.client.login.user)) call.client.closing = true;
   return true;
 }

@@ -8,7 +8,7 @@
 namespace cairn::server {
 namespace {
 
-void choose_file(const ConnectionCall& call) {
+void answer_replconf(const ConnectionCall& call) {
   if (call.argv.size() % 2 == 0) return call.reply.error(kSyntaxError);
   ExportOptions page_request = call.client.file;
   for (size_t at = 1; at < call.argv.size(); at += 2) {
@@ -30,7 +30,7 @@ void choose_file(const ConnectionCall& call) {
   call.reply.ok();
 }
 
-void send_file(const ConnectionCall& call) {
+void answer_sync(const ConnectionCall& call) {
   const ExportOptions& page_request = call.client.file;
   if (!page_request.only_file || (!page_request.takes_end_mark && page_request.dialect == nullptr) ||
       call.hub.exporter == nullptr)
@@ -41,7 +41,7 @@ void send_file(const ConnectionCall& call) {
       [&exporter = *call.hub.exporter, id = call.client.id](ReplyDone done) { exporter.begin(id, std::move(done)); });
 }
 
-constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", choose_file}, {"SYNC", send_file}};
+constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", answer_replconf}, {"SYNC", answer_sync}};
 
 }  // namespace
 

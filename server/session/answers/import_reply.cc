@@ -40,7 +40,7 @@ std::string list_imports(CommandSink& sink) {
 }
 
 // For each prefix rule, a longer one behind the one that it refines: the prefix, and the numbers of its two keyspaces.
-void write_rules(const KeyspaceChoices& choices, RespWriter& reply) {
+void write_prefix_rules(const KeyspaceChoices& choices, RespWriter& reply) {
   reply.array(choices.rules.size());
   for (const KeyspaceChoices::Rule& rule : choices.rules) {
     reply.array(3);
@@ -52,14 +52,15 @@ void write_rules(const KeyspaceChoices& choices, RespWriter& reply) {
   }
 }
 
-void follow_import(CommandSink& sink, const std::string& id, const std::string& database, const ReplyDone& done) {
+void assign_database_to_import(CommandSink& sink, const std::string& id, const std::string& database,
+                               const ReplyDone& done) {
   const std::optional<Selection> selected = find_selection(sink, database);
   if (!selected) return done(error_reply(kNoSuchDatabase));
   const KeyspaceId keyspace = selected->keyspace;
   SessionHub& hub = sink.hub();
   if (is_vacant(keyspace)) {
     return hub.shared->fill_vacancy(selected->number, [&sink, id, database, done](std::string_view reply) {
-      reply.starts_with('-') ? done(reply) : follow_import(sink, id, database, done);
+      reply.starts_with('-') ? done(reply) : assign_database_to_import(sink, id, database, done);
     });
   }
   if (is_ordered(keyspace) || consensus::is_convergent(keyspace))
@@ -95,10 +96,10 @@ void answer_import(const ConnectionCall& call) {
   };
   if (call.late == nullptr || call.hub.shared == nullptr)
     return call.reply.error("ERR CAIRN.IMPORT cannot be part of a transaction");
-  if (is("RULES", 2)) return write_rules(call.hub.keyspaces, call.reply);
+  if (is("RULES", 2)) return write_prefix_rules(call.hub.keyspaces, call.reply);
   if (is("LIST", 2)) {
     return call.answer_later([&sink = call.sink](ReplyDone done) {
-      sink.hub().shared->learn_keyspaces([&sink, done = std::move(done)](std::string_view reply) {
+      sink.hub().shared->refresh_keyspaces([&sink, done = std::move(done)](std::string_view reply) {
         reply.starts_with('-') ? done(reply) : done(list_imports(sink));
       });
     });
@@ -111,7 +112,7 @@ void answer_import(const ConnectionCall& call) {
     return call.reply.error("ERR that is the id of a restore, which `cairnd job cancel` ends");
   call.answer_later([&sink = call.sink, follows, id = std::string(argv[2]),
                      more = std::string(argv.size() > 3 ? argv[3] : "")](ReplyDone done) {
-    follows ? follow_import(sink, id, more, done) : rename_import(sink.hub(), id, more, std::move(done));
+    follows ? assign_database_to_import(sink, id, more, done) : rename_import(sink.hub(), id, more, std::move(done));
   });
 }
 

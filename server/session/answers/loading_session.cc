@@ -68,7 +68,7 @@ void LoadingSession::on_input(std::string_view bytes) {
     const RequestParser::Step step = parser_.next(input_);
     if (step.status == ParseStatus::kNeedMore && step.consumed == 0) break;
     if (step.status == ParseStatus::kProtocolError) {
-      pass_on(input_);  // The session answers the protocol error, and asks to close.
+      forward_to_inner_session(input_);  // The session answers the protocol error, and asks to close.
       break;
     }
     if (step.status == ParseStatus::kTooLarge || step.status == ParseStatus::kValueTooLarge) {
@@ -94,7 +94,7 @@ void LoadingSession::run(std::string_view command) {
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
   const bool refused = valid && !as_it_is && session_.login().authenticated() && !answers_while_loading(asked);
-  pass_on(refused ? kAnyCommand : command);
+  forward_to_inner_session(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {
     queued_.emplace_back(argv.begin(), argv.end());
     queued_bytes_ += command.size();
@@ -104,7 +104,7 @@ void LoadingSession::run(std::string_view command) {
   }
 }
 
-void LoadingSession::pass_on(std::string_view command) {
+void LoadingSession::forward_to_inner_session(std::string_view command) {
   session_.on_input(command);
   while (session_.yields()) session_.go_on();
   output_ += session_.output().take();

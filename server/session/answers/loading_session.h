@@ -86,7 +86,7 @@ class LoadingSession {
   static constexpr size_t kHeld = 1u << 20;
 
   void run(std::string_view command);
-  void pass_on(std::string_view command);
+  void forward_to_inner_session(std::string_view command);
 
   Session session_;
   RequestParser parser_;

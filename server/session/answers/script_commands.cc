@@ -28,7 +28,7 @@ void script_load(const ConnectionCall& call) {
   const auto script = call.hub.scripts.load(call.argv[2]);
   if (!script) return call.reply.error(script.error().message);
   call.hub.peers->tell({}, {.kind = Notice::Kind::kScript, .data = std::string((*script)->text.view())});
-  call.answer_when_heard(bulk_text((*script)->sha), false);
+  call.answer_after_peers_acknowledge(bulk_text((*script)->sha), false);
 }
 
 void script_exists(const ConnectionCall& call) {
@@ -40,7 +40,7 @@ void script_flush(const ConnectionCall& call) {
   if (!is_flush_mode(call.argv.subspan(2))) return call.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   call.hub.scripts.clear();
   call.hub.peers->tell({}, {.kind = Notice::Kind::kScriptsFlushed});
-  call.answer_when_heard("+OK\r\n", true);
+  call.answer_after_peers_acknowledge("+OK\r\n", true);
 }
 
 void script_kill(const ConnectionCall& call) {

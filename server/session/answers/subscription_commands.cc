@@ -12,7 +12,8 @@ namespace {
 constexpr std::string_view kTooManySubscriptions =
     "ERR too many subscriptions on this node: the limits are 4000000, 10000 patterns, and 33554432 bytes of names";
 
-void confirm(const ConnectionCall& call, Topic topic, std::optional<std::string_view> name, RespWriter& reply) {
+void write_subscription_reply(const ConnectionCall& call, Topic topic, std::optional<std::string_view> name,
+                              RespWriter& reply) {
   const auto count = [&](Topic of) { return call.hub.listeners.subscriptions().of(call.client.id, of).size(); };
   const size_t plain = count(Topic::kChannel) + count(Topic::kPattern), sharded = count(Topic::kShardChannel);
   call.client.subscribed = plain + sharded > 0;
@@ -32,9 +33,9 @@ void subscribe(const ConnectionCall& call) {
       reply.error(kTooManySubscriptions);
       break;
     }
-    confirm(call, kTopic, name, reply);
+    write_subscription_reply(call, kTopic, name, reply);
   }
-  call.answer_when_heard(std::move(text), false);
+  call.answer_after_peers_acknowledge(std::move(text), false);
 }
 
 template <Topic kTopic>
@@ -44,12 +45,12 @@ void unsubscribe(const ConnectionCall& call) {
   const auto& own = call.hub.listeners.subscriptions().of(call.client.id, kTopic);
   std::vector<std::string> names(call.argv.begin() + 1, call.argv.end());
   if (names.empty()) names.assign(own.begin(), own.end());
-  if (names.empty()) confirm(call, kTopic, std::nullopt, reply);
+  if (names.empty()) write_subscription_reply(call, kTopic, std::nullopt, reply);
   for (const std::string& name : names) {
     call.hub.listeners.unsubscribe(call.client.id, kTopic, name);
-    confirm(call, kTopic, name, reply);
+    write_subscription_reply(call, kTopic, name, reply);
   }
-  call.answer_when_heard(std::move(text), false);
+  call.answer_after_peers_acknowledge(std::move(text), false);
 }
 
 // A cluster client adds up what all nodes say, or asks the owner of a shard channel's slot. Subscribers stay on their
@@ -70,7 +71,7 @@ void monitor(const ConnectionCall& call) {
   if (call.late == nullptr) return call.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   if (std::exchange(call.client.monitor, true)) return;  // Redis does not answer either
   call.hub.listeners.monitor(call.client.id);
-  call.answer_when_heard("+OK\r\n", false);
+  call.answer_after_peers_acknowledge("+OK\r\n", false);
 }
 
 constexpr ConnectionCommand kSubscriptionAnswers[] = {

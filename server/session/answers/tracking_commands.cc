@@ -91,7 +91,7 @@ void confirm_tracking(const ConnectionCall& call) {
   };
   if (call.late == nullptr) return confirm([&](std::string_view reply) { call.reply.raw(reply); });
   call.late->start = [&hub = call.hub, confirm](ReplyDone done) {
-    hub.peers->when_heard([&hub, confirm, done = std::move(done)] {
+    hub.peers->await_peer_acks([&hub, confirm, done = std::move(done)] {
       hub.listeners.deliver();  // Delivers the notices with which the other nodes have answered.
       confirm(done);
     });

@@ -67,7 +67,7 @@ void acl_dryrun(const ConnectionCall& call) {
   const Invocation asked = look_up(call.argv.subspan(3));
   if (!asked.known()) return call.reply.error(quoted_error("ERR Command '", call.argv[3], "' not found"));
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
-  const auto denial = guard_of(call.client, call.sink).authorize(*user, asked, call.client.selected);
+  const auto denial = guard_of(call.client, call.sink).find_denial(*user, asked, call.client.selected);
   if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
   call.reply.bulk(denial->dry_run_reply());
 }

@@ -51,7 +51,7 @@ std::optional<KeyPlace> KeyLocator::of_any_keys(const CommandSpec& spec, Argv ar
     one = one && one_keyspace && (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
   }
   if (one && !choices_.published.empty() && joins_ranges(place->keyspace) &&
-      sets_published(spec, argv, place->keyspace))
+      sets_global_index_field(spec, argv, place->keyspace))
     return KeyPlace(place->keyspace, kAcrossRanges);
   if (one) return place;
   return one_keyspace && joins_ranges(place->keyspace) ? std::optional(KeyPlace(place->keyspace, kAcrossRanges))
@@ -60,7 +60,7 @@ std::optional<KeyPlace> KeyLocator::of_any_keys(const CommandSpec& spec, Argv ar
 
 // Whether the command sets a field of a global index. The leader would most likely return it to be run as a transaction
 // across ranges. Starting it as one lets the writes of a pipeline run as one group.
-bool KeyLocator::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
+bool KeyLocator::sets_global_index_field(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
   const Argv fields = fields_set_by(spec, argv);
   return !fields.empty() && std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
     if (!covers(index, keyspace, argv[1])) return false;
@@ -72,7 +72,7 @@ bool KeyLocator::sets_published(const CommandSpec& spec, Argv argv, KeyspaceId k
 }
 
 // These commands make documents whose fields their arguments do not show.
-bool KeyLocator::makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const {
+bool KeyLocator::may_create_unique_indexed_key(const CommandSpec& spec, Argv argv, KeyPlace place) const {
   static constexpr std::array<std::string_view, 4> kMakers{"RESTORE", "RENAME", "RENAMENX", "COPY"};
   if ((spec.flags & kWrite) == 0 || place.slot == kAcrossRanges) return false;
   if ((spec.flags & kRunsScripts) != 0) {  // A script may write keys that it does not name.
@@ -109,7 +109,7 @@ bool KeyLocator::has_sole_range(KeyspaceId keyspace) const {
 
 // If a longer prefix rule sends some keys of a pattern elsewhere, the range refuses those keys.
 bool KeyLocator::patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
-  return std::ranges::all_of(pattern_heads(spec, argv),
+  return std::ranges::all_of(sort_pattern_prefixes(spec, argv),
                              [&](std::string_view head) { return of(head).keyspace == keyspace; });
 }
 

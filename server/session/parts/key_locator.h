@@ -36,7 +36,7 @@ class KeyLocator {
   // Whether the leader may return this write, to be run as a transaction across ranges, because it sets a UNIQUE field.
   // Its outcome then depends on other keys than its own.
   bool may_claim_unique(const CommandSpec& spec, Argv argv, KeyPlace place) const {
-    return !choices_.published.empty() && makes_unique_hash(spec, argv, place);
+    return !choices_.published.empty() && may_create_unique_indexed_key(spec, argv, place);
   }
   // Returns the keyspace in which CAIRN.RANGE reads between these bounds.
   KeyspaceId of_bounds(std::string_view start, std::string_view end) const;
@@ -56,8 +56,8 @@ class KeyLocator {
 
  private:
   std::optional<KeyPlace> of_any_keys(const CommandSpec& spec, Argv argv) const;
-  bool makes_unique_hash(const CommandSpec& spec, Argv argv, KeyPlace place) const;
-  bool sets_published(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
+  bool may_create_unique_indexed_key(const CommandSpec& spec, Argv argv, KeyPlace place) const;
+  bool sets_global_index_field(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
 
   const ClientState& client_;

@@ -66,9 +66,10 @@ class ConnectionContext final : public acl::AccessContext {
 
 }  // namespace
 
-std::optional<acl::Denial> authorize_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
-                                           const Invocation& command, const Selection& selected) {
-  return acl::authorize(selectors, command, ConnectionContext(keyspaces, selected));
+std::optional<acl::Denial> find_denial_in_keyspaces(const KeyspaceChoices& keyspaces,
+                                                    std::span<const acl::Selector> selectors, const Invocation& command,
+                                                    const Selection& selected) {
+  return acl::find_denial(selectors, command, ConnectionContext(keyspaces, selected));
 }
 
 void AccessGuard::switch_user(std::shared_ptr<const acl::User> user, bool authenticated) {
@@ -90,12 +91,12 @@ void AccessGuard::begin() {
 }
 
 bool AccessGuard::log_in(std::string_view name, std::string_view password) {
-  if (!enter(name, acl::hash_of_secret(password))) return false;
+  if (!log_in_with_hash(name, acl::hash_of_secret(password))) return false;
   client_.login.provisional = users_.store == nullptr || users_.starts;
   return true;
 }
 
-bool AccessGuard::enter(std::string_view name, const std::string& password_hash) {
+bool AccessGuard::log_in_with_hash(std::string_view name, const std::string& password_hash) {
   const auto user = users_.table()->find(name);
   // An unknown user takes as long as `default`, so that the time does not tell which ones exist.
   if (!(user != nullptr ? user : users_.table()->default_user())->accepts(password_hash, passwords_) || user == nullptr)
@@ -113,32 +114,32 @@ bool AccessGuard::follow_table() {
   return true;
 }
 
-void AccessGuard::confirm() {
+void AccessGuard::recheck_provisional_login() {
   Login& login = client_.login;
   // Without stored users the passwords are the node's own, and were current.
   if (users_.stored() || login.user->name != acl::kDefaultName) {
     const std::string name = login.user->name, hash = login.password_hash;
-    if (hash.empty() || !enter(name, hash)) begin();
+    if (hash.empty() || !log_in_with_hash(name, hash)) begin();
   }
   login.provisional = false;
 }
 
-std::optional<acl::Denial> AccessGuard::authorize(const acl::User& user, const Invocation& command,
-                                                  const Selection& selected) const {
-  return authorize_among(keyspaces_, user.selectors, command, selected);
+std::optional<acl::Denial> AccessGuard::find_denial(const acl::User& user, const Invocation& command,
+                                                    const Selection& selected) const {
+  return find_denial_in_keyspaces(keyspaces_, user.selectors, command, selected);
 }
 
-std::optional<acl::Denial> AccessGuard::authorize(const Invocation& command) const {
+std::optional<acl::Denial> AccessGuard::find_denial(const Invocation& command) const {
   const acl::User& user = *client_.login.user;
   const Transaction& transaction = client_.transaction;
-  std::optional<acl::Denial> denial = authorize(user, command, transaction.selected().value_or(client_.selected));
+  std::optional<acl::Denial> denial = find_denial(user, command, transaction.selected().value_or(client_.selected));
   if (denial || !transaction.open()) return denial;
   const Invocation inner = without_prefixes(command);
   if (inner.spec == nullptr || inner.spec->session != SessionCommand::kExec) return std::nullopt;
   std::vector<std::string_view> words;
   for (const QueuedCommand& queued : transaction.commands()) {
     if (!denial && read_words(queued.words, words))
-      denial = authorize(user, {queued.spec, queued.subcommand, words}, queued.selected);
+      denial = find_denial(user, {queued.spec, queued.subcommand, words}, queued.selected);
   }
   return denial;
 }

@@ -14,8 +14,9 @@ namespace cairn::server {
 
 // Checks a command against `selectors` as for a connection that has chosen `selected`, under the prefix rules and
 // indexes of the cluster. Returns nothing if the command is allowed.
-std::optional<acl::Denial> authorize_among(const KeyspaceChoices& keyspaces, std::span<const acl::Selector> selectors,
-                                           const Invocation& command, const Selection& selected);
+std::optional<acl::Denial> find_denial_in_keyspaces(const KeyspaceChoices& keyspaces,
+                                                    std::span<const acl::Selector> selectors, const Invocation& command,
+                                                    const Selection& selected);
 
 // Logs a connection in, and checks its commands against the rights of its user. It has no state of its own, but works
 // on the Login in ClientState. Thread safety: none; part of its session.
@@ -33,16 +34,16 @@ class AccessGuard {
   bool follow_table();
   // Call this once the table is known to be current. It checks again a login that was made under a possibly outdated
   // table of users, and resets the connection's user if that fails.
-  void confirm();
+  void recheck_provisional_login();
 
-  std::optional<acl::Denial> authorize(const acl::User& user, const Invocation& command,
-                                       const Selection& selected) const;
+  std::optional<acl::Denial> find_denial(const acl::User& user, const Invocation& command,
+                                         const Selection& selected) const;
   // Checks a command of this connection. An EXEC is checked with its queued commands, because the rules may have
   // changed since they were queued.
-  std::optional<acl::Denial> authorize(const Invocation& command) const;
+  std::optional<acl::Denial> find_denial(const Invocation& command) const;
 
  private:
-  bool enter(std::string_view name, const std::string& password_hash);
+  bool log_in_with_hash(std::string_view name, const std::string& password_hash);
   void switch_user(std::shared_ptr<const acl::User> user, bool authenticated);
 
   ClientState& client_;

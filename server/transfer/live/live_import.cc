@@ -165,7 +165,7 @@ class LiveImport {
       why = done.error().message;
       if (const std::string state = pause_.lift(); !state.empty()) job_.tell(state);
     }
-    CAIRN_TRY_VOID(following.check_still_followed());
+    CAIRN_TRY_VOID(following.check_databases_still_attached());
     CAIRN_TRY_VOID(pause_.keep());
     CAIRN_TRY_VOID(following.end());
     for (const auto& spool : spools_) spool->remove();

@@ -82,7 +82,7 @@ Result<void> ReplicationSpool::append(std::string_view bytes) {
   return {};
 }
 
-Result<void> ReplicationSpool::end_copy(const std::string& history, uint64_t source_offset) {
+Result<void> ReplicationSpool::mark_rdb_complete(const std::string& history, uint64_t source_offset) {
   if (::fdatasync(fd_) != 0) return file_error(path_);
   {
     const std::lock_guard lock(mutex_);

@@ -46,7 +46,7 @@ class ReplicationSpool {
   uint64_t size() const { return size_; }
   Result<void> reset(const std::string& run);
   Result<void> append(std::string_view bytes);
-  Result<void> end_copy(const std::string& history, uint64_t source_offset);
+  Result<void> mark_rdb_complete(const std::string& history, uint64_t source_offset);
   Result<void> set_history(const std::string& history);
   void set_applied(CommandsRead applied);  // Changes only the state in memory; checkpoint() saves it.
 

@@ -55,7 +55,7 @@ Result<std::string> SourceClient::try_call(std::initializer_list<std::string_vie
 Result<std::vector<std::string>> SourceClient::call(std::initializer_list<std::string_view> words) {
   CAIRN_TRY(const std::string answer, try_call(words));
   if (answer.starts_with('-')) return refusal(*words.begin(), answer);
-  CAIRN_TRY(std::vector<std::string> leaves, leaves_of(answer));
+  CAIRN_TRY(std::vector<std::string> leaves, flatten_reply(answer));
   if (leaves.empty()) return refusal(*words.begin(), answer);
   return leaves;
 }
@@ -100,7 +100,7 @@ Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std
     for (int64_t slot = std::max<int64_t>(first, 0); slot <= last && slot < sharding::kSlots; ++slot)
       run.slots.set(static_cast<size_t>(slot));
     for (size_t length = 0, i = 2; i < parts && reply_length(rest, length) == ReplyState::kComplete; ++i) {
-      const auto node = leaves_of(std::exchange(rest, rest.substr(length)).substr(0, length));
+      const auto node = flatten_reply(std::exchange(rest, rest.substr(length)).substr(0, length));
       if (!node || node->size() < 2) continue;
       const std::string& host = node->front();  // An empty host means that of the node that was asked.
       run.addresses.push_back(fmt::format(fmt::runtime(host.contains(':') ? "[{}]:{}" : "{}:{}"),

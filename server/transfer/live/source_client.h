@@ -21,7 +21,8 @@ class SourceClient : public RespConnection {
 
   // Sends one command and returns its reply as it came, even if the reply is an error.
   Result<std::string> try_call(std::initializer_list<std::string_view> words);
-  // Sends one command and returns leaves_of() its reply, which are at least one. An error reply becomes a refusal().
+  // Sends one command and returns flatten_reply() its reply, which are at least one. An error reply becomes a
+  // refusal().
   Result<std::vector<std::string>> call(std::initializer_list<std::string_view> words);
   Result<std::string> info(std::string_view section);
   Result<std::vector<uint64_t>> databases();  // Returns the numbers of the databases that have keys.

@@ -19,7 +19,7 @@ void SourceReplicationLink::run(const std::stop_token& stop) {
   for (size_t turn = 0; !stop.stop_requested();
        std::this_thread::sleep_for(std::chrono::milliseconds(SourceClient::kPollMs))) {
     auto client = SourceClient::open(access_, addresses_[turn % addresses_.size()], stop);
-    outcome_ = client ? greet(*client) : client.error();
+    outcome_ = client ? handshake_and_psync(*client) : client.error();
     if (outcome_) outcome_ = receive_commands(*client);
     if (connected_.exchange(false)) {
       last_good = clock_.now();
@@ -32,7 +32,7 @@ void SourceReplicationLink::run(const std::stop_token& stop) {
   ended_ = true;
 }
 
-Result<void> SourceReplicationLink::greet(SourceClient& client) {
+Result<void> SourceReplicationLink::handshake_and_psync(SourceClient& client) {
   // Valkey sends its own format only to a replica that names such a version. Old servers know neither.
   CAIRN_TRY_VOID(client.try_call({"REPLCONF", "capa", "eof", "capa", "psync2"}));
   CAIRN_TRY_VOID(client.try_call({"REPLCONF", "version", "9.0.0"}));
@@ -54,13 +54,13 @@ Result<void> SourceReplicationLink::greet(SourceClient& client) {
   }
   if (goes_on) return Error{ErrorCode::kNotFound, "the source's backlog no longer has the commands that are missing"};
   CAIRN_TRY_VOID(spool_.reset(state.run));
-  CAIRN_TRY_VOID(receive_copy(client));
-  return spool_.end_copy(history, offset);
+  CAIRN_TRY_VOID(receive_rdb(client));
+  return spool_.mark_rdb_complete(history, offset);
 }
 
 // Receives the RDB file, which either has its length in front or ends with a marker. After a marker, the source sends
 // commands only once it has an acknowledgement.
-Result<void> SourceReplicationLink::receive_copy(SourceClient& client) {
+Result<void> SourceReplicationLink::receive_rdb(SourceClient& client) {
   CAIRN_TRY(const std::string head, client.line());
   const std::string mark = head.starts_with("$EOF:") ? head.substr(5) : "";
   uint64_t left = mark.empty() ? info_number(head, "$") : UINT64_MAX;

@@ -25,8 +25,8 @@ class SourceReplicationLink {
 
  private:
   void run(const std::stop_token& stop);
-  Result<void> greet(SourceClient& client);
-  Result<void> receive_copy(SourceClient& client);
+  Result<void> handshake_and_psync(SourceClient& client);
+  Result<void> receive_rdb(SourceClient& client);
   Result<void> receive_commands(SourceClient& client);
 
   const SourceAccess& access_;

@@ -10,7 +10,7 @@
 
 namespace cairn::server::transfer {
 namespace {
-std::string new_run(std::string_view name) {
+std::string make_import_run_id(std::string_view name) {
   std::random_device chance;
   return fmt::format("{}-{:08x}{:08x}", name, chance(), chance());
 }
@@ -19,7 +19,7 @@ uint64_t number_at(const std::string& text, size_t at = 0) { return std::strtoul
 
 Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::databases_of(Target& target) {
   CAIRN_TRY(const std::string reply, target.call(0, {"CAIRN.IMPORT", "LIST"}));
-  CAIRN_TRY(const std::vector<std::string> words, leaves_of(reply));
+  CAIRN_TRY(const std::vector<std::string> words, flatten_reply(reply));
   std::map<uint64_t, Database> all;
   for (size_t i = 0; i + 2 < words.size(); i += 3) all[number_at(words[i])] = {number_at(words[i + 1]), words[i + 2]};
   return all;
@@ -37,7 +37,7 @@ Result<size_t> ImportProgress::abort_all(Target& target) {
 
 Result<ImportProgress> ImportProgress::open(Target& target, const std::string& name) {
   ImportProgress own(target, name);
-  own.id_ = new_run(name) + "@1";
+  own.id_ = make_import_run_id(name) + "@1";
   CAIRN_TRY(own.databases_, databases_of(target));
   for (const auto& [number, database] : own.databases_) {
     if (!database.import.starts_with(name + "-") || !database.import.contains('@')) continue;
@@ -51,7 +51,7 @@ Result<ImportProgress> ImportProgress::open(Target& target, const std::string& n
 
 Result<void> ImportProgress::call_checked(uint64_t database, std::initializer_list<std::string_view> words) {
   CAIRN_TRY(const std::string reply, target_->call(database, words));
-  CAIRN_TRY_VOID(leaves_of(reply));
+  CAIRN_TRY_VOID(flatten_reply(reply));
   return {};
 }
 
@@ -67,7 +67,7 @@ Result<void> ImportProgress::check(uint64_t database) {
   for (const auto& [number, other] : databases_) {
     if (other.keyspace != own->second.keyspace) continue;
     CAIRN_TRY(const std::string reply, target_->call(number, {"DBSIZE"}));
-    CAIRN_TRY_VOID(leaves_of(reply));
+    CAIRN_TRY_VOID(flatten_reply(reply));
     if (reply != ":0\r\n") {
       return Error{ErrorCode::kAlreadyExists,
                    fmt::format("database {} of the cluster has keys, and an import of commands needs an empty keyspace",
@@ -109,16 +109,17 @@ Result<void> ImportProgress::apply(uint64_t database, WriteId write, std::span<c
     const std::optional<std::string_view> error = first_error_in(reply);
     if (!error) return {};
     note_error(write, *error);
-    return with_context(leaves_of(reply).error(), what());
+    return with_context(flatten_reply(reply).error(), what());
   };
   return target_->send(0, std::move(request));
 }
 
-Result<std::string> ImportProgress::look(uint64_t database, std::string_view command, std::string_view key) {
+Result<std::string> ImportProgress::read_ignoring_expiry(uint64_t database, std::string_view command,
+                                                         std::string_view key) {
   CAIRN_TRY_VOID(attach(database));
   CAIRN_TRY(const std::string reply,
             target_->call(0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
-  CAIRN_TRY(std::vector<std::string> words, leaves_of(reply));
+  CAIRN_TRY(std::vector<std::string> words, flatten_reply(reply));
   return words.empty() ? std::string() : std::move(words[0]);
 }
 
@@ -150,11 +151,11 @@ Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t po
 }
 
 Result<void> ImportProgress::begin_again() {
-  CAIRN_TRY_VOID(rename(new_run(name_), 0));
+  CAIRN_TRY_VOID(rename(make_import_run_id(name_), 0));
   return flush({}, 1);
 }
 
-Result<void> ImportProgress::check_still_followed() {
+Result<void> ImportProgress::check_databases_still_attached() {
   CAIRN_TRY(auto present, databases_of(*target_));
   for (const auto& [number, database] : databases_) {
     if (database.import == id_ && present[number].import != id_)

@@ -39,7 +39,7 @@ class ImportProgress {
 
   // Fails unless the database is assigned to this import already, or is empty and assigned to no import.
   Result<void> check(uint64_t database);
-  // Assigns the database to this import. apply() and look() call this themselves.
+  // Assigns the database to this import. apply() and read_ignoring_expiry() call this themselves.
   Result<void> attach(uint64_t database);
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
@@ -47,13 +47,13 @@ class ImportProgress {
   Result<void> apply(uint64_t database, WriteId write, std::span<const std::string> words,
                      std::function<std::string()> what);
   // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
-  Result<std::string> look(uint64_t database, std::string_view command, std::string_view key);
+  Result<std::string> read_ignoring_expiry(uint64_t database, std::string_view command, std::string_view key);
   // Runs a command that changes an index or an alias, and returns its reply. It has no position, and may run twice.
   Result<std::string> change_index(uint64_t database, std::span<const std::string> words);
   // Empties one database, or all that are assigned to this import if `database` has no value.
   Result<void> flush(std::optional<uint64_t> database, uint64_t position);
   Result<void> begin_again();
-  Result<void> check_still_followed();
+  Result<void> check_databases_still_attached();
   Result<void> end();
 
   // After an error, this names the write that the cluster has refused because of its arguments or its keys.

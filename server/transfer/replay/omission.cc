@@ -106,7 +106,7 @@ class Omission {
   bool reads_left_out_key() const {
     const std::vector<std::string_view> argv(words_.begin(), words_.end());
     return std::ranges::any_of(uses_, [&](const KeyUse& use) { return use.reads && is_left_out(use.key); }) ||
-           std::ranges::any_of(pattern_heads(spec_, argv),
+           std::ranges::any_of(sort_pattern_prefixes(spec_, argv),
                                [&](std::string_view head) { return left_out_.has_key_with_prefix(database_, head); });
   }
 

@@ -10,7 +10,7 @@
 
 namespace cairn::server::transfer {
 
-uint64_t& Replay::place_of(uint64_t database) {
+uint64_t& Replay::target_database_of(uint64_t database) {
   return places_.try_emplace(database, plan_.databases.at(database)).first->second;
 }
 
@@ -18,7 +18,7 @@ Result<void> Replay::send(uint64_t database, std::string_view key, uint64_t posi
                           std::span<const std::string> words, What what) {
   const uint16_t slot = sharding::key_slot(key);
   if (!slots_[slot]) return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
-  return following_.apply(place_of(database), {position, slot}, words, std::move(what));
+  return following_.apply(target_database_of(database), {position, slot}, words, std::move(what));
 }
 
 // An expired key is written too, because a later command may change its expiry.
@@ -35,8 +35,8 @@ Result<void> Replay::take(const Piece& piece) {
   }
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
     CAIRN_TRY_VOID(put({"RESTORE", key.name, "0", groups->second}));
-  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
-  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(put(*leaves_of(command.bytes)));
+  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
+  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
   if (piece.last && piece.value.type == ValueType::kJson)
     return put(document_end_for(piece, std::to_string(key.expire_ms)));
   if (!piece.last || key.expire_ms == 0) return {};
@@ -58,8 +58,8 @@ Result<void> Replay::take_definition(const Command& definition) {
 // state.
 Result<void> Replay::change_index(const Command& command, uint64_t position) {
   if (following_.has_passed(position) || !plan_.takes_modules) return {};
-  CAIRN_TRY(const std::string reply, following_.change_index(place_of(command.database), command.words));
-  return plan_.judge_reply(command, reply);
+  CAIRN_TRY(const std::string reply, following_.change_index(target_database_of(command.database), command.words));
+  return plan_.check_definition_reply(command, reply);
 }
 
 Result<void> Replay::take_command(const Command& command) {
@@ -80,14 +80,14 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
     case ReplayAction::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
     case ReplayAction::Kind::kFlush:
       left_out_.flush(replay_action.database);
-      return following_.flush(place_of(replay_action.database), position);
+      return following_.flush(target_database_of(replay_action.database), position);
     case ReplayAction::Kind::kSwap:
-      std::swap(place_of(replay_action.database), place_of(replay_action.other.value_or(0)));
+      std::swap(target_database_of(replay_action.database), target_database_of(replay_action.other.value_or(0)));
       left_out_.swap_databases(replay_action.database, replay_action.other.value_or(0));
       break;
     case ReplayAction::Kind::kMove:
-    case ReplayAction::Kind::kCopy: return carry(command, replay_action, position, what);
-    case ReplayAction::Kind::kSplit: return split(command, replay_action, position, what);
+    case ReplayAction::Kind::kCopy: return move_or_copy_across_keyspaces(command, replay_action, position, what);
+    case ReplayAction::Kind::kSplit: return write_split_by_slot(command, replay_action, position, what);
     case ReplayAction::Kind::kApply:
       if (replay_action.spec->name == "TS.CREATERULE" || replay_action.spec->name == "TS.DELETERULE")
         return change_rule(command, *replay_action.spec, position, what);
@@ -99,7 +99,7 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
 // A rule that the cluster cannot have is left out alone, as that of an RDB file is. Its two series stay.
 Result<void> Replay::change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what) {
   const std::string &source = command.words[1], &destination = command.words[2];
-  const bool can_have = plan_.can_have_rule(place_of(command.database), source, destination);
+  const bool can_have = plan_.can_have_rule(target_database_of(command.database), source, destination);
   const bool has_keys = left_out_.reason(command.database, source) == nullptr &&
                         left_out_.reason(command.database, destination) == nullptr;
   if (!plan_.skips_unsupported || (can_have && has_keys))
@@ -138,8 +138,8 @@ Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words wor
   return alone ? target_.wait() : Result<void>();
 }
 
-Result<void> Replay::split(const Command& command, const ReplayAction& replay_action, uint64_t position,
-                           const What& what) {
+Result<void> Replay::write_split_by_slot(const Command& command, const ReplayAction& replay_action, uint64_t position,
+                                         const What& what) {
   const std::span<const std::string> words = command.words;
   const auto step = static_cast<size_t>(replay_action.spec->step);
   std::map<uint16_t, std::vector<std::string>> parts;
@@ -154,8 +154,8 @@ Result<void> Replay::split(const Command& command, const ReplayAction& replay_ac
 
 // Moves or copies a key between keyspaces, which no single command can do. If the key has changed since, an earlier run
 // has written the copy already, and the cluster skips this write.
-Result<void> Replay::carry(const Command& command, const ReplayAction& replay_action, uint64_t position,
-                           const What& what) {
+Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const ReplayAction& replay_action,
+                                                   uint64_t position, const What& what) {
   const bool moves = replay_action.kind == ReplayAction::Kind::kMove;
   const std::string &key = command.words[1], &copy = command.words[moves ? 1 : 2];
   const uint64_t other = replay_action.other.value_or(0);
@@ -168,7 +168,7 @@ Result<void> Replay::carry(const Command& command, const ReplayAction& replay_ac
   Words change{"DEL", copy};
   What failed = what;
   if (reason.empty()) {
-    auto payload = following_.look(place_of(replay_action.database), "DUMP", key);
+    auto payload = following_.read_ignoring_expiry(target_database_of(replay_action.database), "DUMP", key);
     if (!payload && payload.error().code != ErrorCode::kUnsupported) return with_context(payload.error(), what());
     if (payload && payload->empty()) return {};
     if (payload && payload->size() > plan_.argument_bytes)
@@ -176,7 +176,8 @@ Result<void> Replay::carry(const Command& command, const ReplayAction& replay_ac
     // The key may have grown too large only after an earlier run has carried it. Then the cluster skips the write.
     // Otherwise it refuses an empty payload.
     if (!payload) failed = [text = with_context(payload.error(), what()).message] { return text + "; so"; };
-    CAIRN_TRY(const std::string expiry, following_.look(place_of(replay_action.database), "PEXPIRETIME", key));
+    CAIRN_TRY(const std::string expiry,
+              following_.read_ignoring_expiry(target_database_of(replay_action.database), "PEXPIRETIME", key));
     change = {"RESTORE", copy,     expiry.starts_with('-') ? "0" : expiry, std::move(payload).value_or(""),
               "ABSTTL",  "REPLACE"};
   }
@@ -197,7 +198,7 @@ Result<void> Replay::load_code(const Command& command) {
   if (is(1, "RESTORE") && !is(words.size() - 1, "FLUSH")) words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
   CAIRN_TRY(const std::string reply, target_.call(0, std::move(Request().add({}, words))));
   if (!reply.starts_with('-') || is_error(reply, kNoSuchLibrary)) return {};
-  return with_context(leaves_of(reply).error(), command.text());
+  return with_context(flatten_reply(reply).error(), command.text());
 }
 
 }  // namespace cairn::server::transfer

@@ -105,7 +105,7 @@ class BackupLife {
   }
   void change_job(const std::function<void(BackupJob&)>& edit, std::optional<size_t> share = {}) {
     change_book([edit, share, then = *catalog_.job](BackupCatalog& catalog) {
-      if (catalog.waits_for(then, share)) edit(*catalog.job);
+      if (catalog.job_still_awaits_step(then, share)) edit(*catalog.job);
     });
   }
 
@@ -248,8 +248,9 @@ class BackupLife {
       for (size_t at = 0; catalog_.job->stage == JobStage::kCopy; ++at) {
         const BackupJob::Share share = catalog_.job->shares.at(at);
         if (share.ranges.empty()) continue;
-        save_share(cut, share) ? change_job([at](BackupJob& job) { job.finish_share(at, 0, 0); }, at)
-                               : change_job([share](BackupJob& job) { job.drop(share.node, "it lacks the cut"); }, at);
+        save_share(cut, share)
+            ? change_job([at](BackupJob& job) { job.finish_share(at, 0, 0); }, at)
+            : change_job([share](BackupJob& job) { job.reassign_ranges_of_node(share.node, "it lacks the cut"); }, at);
       }
       Census census;
       for (const auto& [range, saved] : saved_) census.add(saved.census);
@@ -262,7 +263,7 @@ class BackupLife {
 
   void end_job(const Result<std::string>& outcome) {
     change_book([outcome, then = *catalog_.job](BackupCatalog& catalog) {
-      if (catalog.waits_for(then, std::nullopt)) catalog.end(outcome, 0);
+      if (catalog.job_still_awaits_step(then, std::nullopt)) catalog.end(outcome, 0);
     });
   }
 
@@ -362,8 +363,9 @@ class BackupLife {
 
   Worker& start_emptying() {
     SimMachine& machine = awake_machine();
-    repeat_until("the stage of emptying",
-                 [&] { return BackupCatalog::of(machine.node()->directory()).waits_for(*catalog_.job, std::nullopt); });
+    repeat_until("the stage of emptying", [&] {
+      return BackupCatalog::of(machine.node()->directory()).job_still_awaits_step(*catalog_.job, std::nullopt);
+    });
     const std::deque<Batch> batches{{{"SELECT", std::to_string(kTargetNumber)}}, {{"FLUSHDB"}}};
     return emptiers_.emplace_back(cluster_, machine, *catalog_.job, 0, batches);
   }
@@ -441,9 +443,9 @@ class BackupLife {
     for (size_t at = 0; at < catalog_.job->shares.size(); ++at) {
       const BackupJob::Share& share = catalog_.job->shares[at];
       SimMachine* machine = cluster_.machine_of(share.node);
-      if (started_.contains(at) || !catalog_.waits_for(*catalog_.job, at) || machine == nullptr) continue;
+      if (started_.contains(at) || !catalog_.job_still_awaits_step(*catalog_.job, at) || machine == nullptr) continue;
       const BackupCatalog seen = BackupCatalog::of(machine->node()->directory());
-      if (!seen.job || seen.job->shares.size() <= at || !seen.waits_for(*catalog_.job, at)) continue;
+      if (!seen.job || seen.job->shares.size() <= at || !seen.job_still_awaits_step(*catalog_.job, at)) continue;
       const std::deque<Batch> batches = batches_for(share);
       Worker& worker = workers_.emplace_back(cluster_, *machine, *catalog_.job, at, batches);
       started_.insert(at);
@@ -472,7 +474,7 @@ class BackupLife {
       }
     }
     cluster_.run_for(kDroppedAfter);
-    change_job([node](BackupJob& job) { job.drop(node, "it does not answer"); }, late_->share());
+    change_job([node](BackupJob& job) { job.reassign_ranges_of_node(node, "it does not answer"); }, late_->share());
   }
 
   void wake_late_worker(const std::string& when) {
@@ -496,13 +498,14 @@ class BackupLife {
     if (faults().chance(0.5)) split_target();
     repeat_until("the copying", [&] {
       start_workers();
-      if (late_ != nullptr && late_->stands_still() && catalog_.waits_for(late_->job(), late_->share())) {
+      if (late_ != nullptr && late_->stands_still() && catalog_.job_still_awaits_step(late_->job(), late_->share())) {
         if (cancels_) return true;
         drop_late_worker();
       }
       for (const Worker& worker : workers_) {
         if (!worker.failure().empty()) throw Violation("a worker is answered: " + worker.failure());
-        if (worker.is_done() && catalog_.waits_for(worker.job(), worker.share())) finish_share(worker.share());
+        if (worker.is_done() && catalog_.job_still_awaits_step(worker.job(), worker.share()))
+          finish_share(worker.share());
       }
       return catalog_.job->stage == JobStage::kProve;
     });
@@ -527,7 +530,7 @@ class BackupLife {
     if (found->keys() == 0 || !found->difference_from(catalog_.job->restored.census).empty())
       throw Violation("the restore is not equal to its backup: " +
                       found->difference_from(catalog_.job->restored.census));
-    change_job([](BackupJob& job) { job.end_proof(); });
+    change_job([](BackupJob& job) { job.end_verification(); });
     change_book([](BackupCatalog& catalog) { catalog.end(std::string("restored"), 0); });
   }
 

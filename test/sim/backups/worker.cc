@@ -32,7 +32,7 @@ void Worker::post(Task task) {
 void Worker::prepare_batch() {
   if (batches_.empty()) return;
   const server::BackupCatalog catalog = server::BackupCatalog::of(machine_.node()->directory());
-  if (!catalog.waits_for(job_, share_)) return;
+  if (!catalog.job_still_awaits_step(job_, share_)) return;
   server::LocalSession::RestoreBatch batch{.commands = {},
                                            .import = server::import_number(catalog.job->fence().import)};
   for (const crossing::Words& command : batches_.front()) batch.commands += command_bytes(command);

@@ -48,7 +48,8 @@ bool all_keep_to_their_site(Stage& stage) {
   Cluster& cluster = stage.subject();
   for (const auto& span : cluster.directory().range_map().spans(stage.keyspace())) {
     for (const auto& machine : cluster.machines()) {
-      const SimMachine* origin = cluster.machine_of(machine->node()->data_plane().convergent().origin(span.range));
+      const SimMachine* origin =
+          cluster.machine_of(machine->node()->data_plane().convergent().coordinator_of(span.range));
       if (origin == nullptr || origin->options().zone != machine->options().zone) return false;
     }
   }

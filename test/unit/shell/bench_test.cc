@@ -62,10 +62,10 @@ TEST_CASE("a side has taken the writes that began and ended during the fault", "
   answered_write(history, FaultSide::kSpared, 110, 150);
   answered_write(history, FaultSide::kStruck, 110, 201);
   history.begin_write(FaultSide::kStruck, 120);
-  CHECK(history.taken(FaultSide::kSpared, 100, 200).count == 2);
-  CHECK(history.taken(FaultSide::kSpared, 100, 200).first_after == 50);
-  CHECK(!history.taken(FaultSide::kStruck, 100, 200).first_after);
-  CHECK(history.taken(FaultSide::kStruck, 100, kNever).count == 1);
+  CHECK(history.acknowledged_between(FaultSide::kSpared, 100, 200).count == 2);
+  CHECK(history.acknowledged_between(FaultSide::kSpared, 100, 200).first_after == 50);
+  CHECK(!history.acknowledged_between(FaultSide::kStruck, 100, 200).first_after);
+  CHECK(history.acknowledged_between(FaultSide::kStruck, 100, kNever).count == 1);
 }
 
 TEST_CASE("a table of figures leaves out empty rows and columns", "[bench]") {

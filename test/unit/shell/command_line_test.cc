@@ -12,7 +12,7 @@ using namespace cairn::server;
 namespace {
 
 cairn::Result<CommandWords> sorted_line(const std::vector<std::string>& words) {
-  return sort_words(all_commands(), words, {"data_dir", "client.max"});
+  return classify_command_line(all_commands(), words, {"data_dir", "client.max"});
 }
 
 std::string slip_in(const std::vector<std::string>& words) {

@@ -9,7 +9,7 @@ using namespace std::string_literals;
 
 struct PieceLog final : Sink {
   Result<void> take(const Piece& piece) override {
-    text += piece.key.name + ":" + std::to_string(piece.through()) + (piece.whole.empty() ? " " : "w ");
+    text += piece.key.name + ":" + std::to_string(piece.elements_so_far()) + (piece.whole.empty() ? " " : "w ");
     return {};
   }
   Result<void> unsupported(const Key* key, const std::string& what) override {

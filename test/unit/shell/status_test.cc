@@ -39,7 +39,7 @@ ClusterAnswers healthy() {
 }  // namespace
 
 TEST_CASE("the status page of a healthy cluster") {
-  CHECK(is_well(healthy()));
+  CHECK(cluster_status_is_ok(healthy()));
   CHECK(status_page(healthy()) ==
         "ok: any one node may fail\n"
         "2 of 2 nodes reachable, 2 ranges, cluster c0ffee\n"
@@ -58,7 +58,7 @@ TEST_CASE("the status page says what is wrong, what to do, and who must not fail
       {{"severity", "warning"}, {"text", "node 2 does not answer\x1b[2J"}, {"hint", "Start it again."}}};
   answers.nodes[1]["state"] = "unreachable";
   answers.ranges = nullptr;  // asked in vain
-  CHECK_FALSE(is_well(answers));
+  CHECK_FALSE(cluster_status_is_ok(answers));
   const std::string page = status_page(answers);
   CHECK(page.starts_with("degraded: must not fail: node 1 (2 ranges)\n"));
   CHECK(page.find("2     no answer  -      -         -       10.0.0.2:6379") != std::string::npos);

@@ -60,13 +60,13 @@ TEST_CASE("a first write counts as a new row until it was looked up") {
   census.wrote(RowTag::kOther, RowTag::kExpiring);
   CHECK(census.total() == RowSum{11, 1});
   census.lookup_begun(1);
-  CHECK_FALSE(census.settled());
+  CHECK_FALSE(census.all_lookups_done());
   census.sealed(2);
   census.flushed(1);
   CHECK_FALSE(census.tables());
-  CHECK(census.looked_up(1, {1, 0}) == RowSum{-1, 0});
+  CHECK(census.on_lookup_finished(1, {1, 0}) == RowSum{-1, 0});
   CHECK(census.total() == RowSum{10, 1});
-  CHECK(census.settled());
+  CHECK(census.all_lookups_done());
   CHECK(census.tables() == RowSum{10, 1});
 }
 
@@ -78,15 +78,15 @@ TEST_CASE("what a lookup finds after a clear or a count changes nothing") {
   census.count_begun();
   census.wrote(RowTag::kOther, RowTag::kCounted);
   CHECK_FALSE(census.known());
-  census.counted({5, 0});  // the row of the first memtable had been there before
+  census.on_count_done({5, 0});  // the row of the first memtable had been there before
   CHECK(census.total() == RowSum{6, 0});
   CHECK_FALSE(census.tables());
-  CHECK(census.looked_up(1, {1, 0}) == RowSum{});
+  CHECK(census.on_lookup_finished(1, {1, 0}) == RowSum{});
   CHECK(census.total() == RowSum{6, 0});
   CHECK(census.tables() == RowSum{5, 0});
   census.lookup_begun(2);
   census.cleared(3);
-  CHECK(census.looked_up(2, {1, 0}) == RowSum{});
+  CHECK(census.on_lookup_finished(2, {1, 0}) == RowSum{});
   CHECK(census.total() == RowSum{});
 }
 
@@ -571,7 +571,7 @@ TEST_CASE("indexes of due rows that are too large together shrink to a common si
     for (uint64_t i = 0; i < rows; ++i) {
       const size_t before = index.bytes();
       index.add("row " + std::to_string(i), 1000 + (rows - i) * 10, 0);
-      shares.grew(index, before);
+      shares.on_index_grown(index, before);
       REQUIRE(shares.bytes() <= kBytes + kBytes / 16);
     }
   };
@@ -594,17 +594,17 @@ TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long 
   ScanTurns turns(machine.loop, machine.clock);
   std::vector<std::pair<uint64_t, Instant>> begun;
   const auto ask = [&](uint64_t bytes) {
-    turns.ask(bytes, [&, bytes] {
+    turns.enqueue_scan(bytes, [&, bytes] {
       begun.emplace_back(bytes, machine.clock.now());
       return true;
     });
   };
-  REQUIRE(turns.take_at_once());
+  REQUIRE(turns.try_take_idle_turn());
   ask(1000);
   ask(300);
-  turns.ask(1, [] { return false; });
+  turns.enqueue_scan(1, [] { return false; });
   CHECK(begun.empty());
-  CHECK_FALSE(turns.take_at_once());
+  CHECK_FALSE(turns.try_take_idle_turn());
   turns.end();
   while (begun.size() < 5) {
     ask(300);
@@ -622,7 +622,8 @@ TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
   Machine machine;
   ScanTurns turns(machine.loop, machine.clock);
   int asked = 0;
-  for (int i = 0; i < 5; ++i) turns.ask_urgently([&] { return ++asked != 3; });  // The third is no longer needed.
+  for (int i = 0; i < 5; ++i)
+    turns.enqueue_urgent_scan([&] { return ++asked != 3; });  // The third is no longer needed.
   CHECK(asked == 2);
   machine.clock.advance(kSecond);
   turns.end_urgent();
@@ -690,7 +691,7 @@ TEST_CASE("after a start, new rows expire in time while the first pass waits for
   f.machine.settle();
   REQUIRE(f.open());
   ScanTurns& turns = StoreCensus::of(*f.store)->scan_turns();
-  REQUIRE(turns.take_at_once());
+  REQUIRE(turns.try_take_idle_turn());
   f.write("knew", f.now_ms + 100);
   f.tick(100 + DueRows::kPreciseMs);
   CHECK((f.expiries.contains("kold") && !f.expiries.contains("knew")));

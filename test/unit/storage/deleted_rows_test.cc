@@ -174,8 +174,8 @@ TEST_CASE("empty stretches take bounded memory, keep their wide pieces, and go w
     empty.written(ThinnedTablet::key(number));
     REQUIRE(empty.bytes() <= EmptyStretches::kBytesMax);
   }
-  CHECK(empty.ahead("m", false).value_or(Stretch()).end == "z");
-  CHECK(empty.ahead("b", true).value_or(Stretch()).begin == "a");
+  CHECK(empty.find_at_or_next("m", false).value_or(Stretch()).end == "z");
+  CHECK(empty.find_at_or_next("b", true).value_or(Stretch()).begin == "a");
   for (int i = 0; i < 70'000; ++i) empty.written("zz");
   CHECK(empty.empty());
 }

@@ -82,20 +82,20 @@ TEST_CASE("a budget bounds all files, but not a compaction that frees room") {
   SmallVolume volume(5000);
   CHECK(volume.with(3000, 1000).room() == 1000);
   CHECK(volume.with(6000).full());
-  CHECK(volume.account.grants(400, DiskUse::kFreeing));
+  CHECK(volume.account.has_space_for(400, DiskUse::kFreeing));
   CHECK(volume.account.reserve_wanted() == 100);
 }
 
 TEST_CASE("claims share the room, and only freeing draws on the reserve") {
   SmallVolume volume;
-  CHECK(volume.with(8000, 1000).grants(1000, DiskUse::kIncoming));
-  CHECK_FALSE(volume.account.grants(501, DiskUse::kCompaction));
+  CHECK(volume.with(8000, 1000).has_space_for(1000, DiskUse::kIncoming));
+  CHECK_FALSE(volume.account.has_space_for(501, DiskUse::kCompaction));
   volume.facts.claimed = 600;
-  CHECK_FALSE(volume.with(8000, 1000).grants(401, DiskUse::kIncoming));
+  CHECK_FALSE(volume.with(8000, 1000).has_space_for(401, DiskUse::kIncoming));
   volume.facts.claimed = 0;
-  CHECK(volume.with(9100, 900).grants(750, DiskUse::kFreeing));
-  CHECK_FALSE(volume.account.grants(751, DiskUse::kFreeing));
-  CHECK_FALSE(volume.account.grants(0, DiskUse::kCompaction));
+  CHECK(volume.with(9100, 900).has_space_for(750, DiskUse::kFreeing));
+  CHECK_FALSE(volume.account.has_space_for(751, DiskUse::kFreeing));
+  CHECK_FALSE(volume.account.has_space_for(0, DiskUse::kCompaction));
 }
 
 TEST_CASE("the reserve gives way piece by piece, and keeps what a start needs") {

@@ -30,10 +30,10 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
         ends_at_(reader_->now() + kCountTime) {}
 
   void start(const std::string& cursor) {
-    if (!reader_->demand({"SCAN", "0"})) return;
+    if (!reader_->require_permission({"SCAN", "0"})) return;
     uint64_t number = 0;
     if (!cursor.empty() && !(in_order_ ? cursor.starts_with(wanted_.prefix) : parse_whole_text(cursor, number)))
-      return reader_->fail(foreign_cursor());
+      return reader_->fail(invalid_cursor_problem());
     const bool wants_all = wanted_.scan_pattern() == "*" && wanted_.type.empty() && separator_.empty();
     if (wants_all && cursor.empty() && sees_all_ && reader_->allows({"DBSIZE"})) return ask_size();
     cursor_ = !cursor.empty() ? cursor : in_order_ ? wanted_.prefix : "0";

@@ -36,10 +36,10 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
         round_keys_(limit + (in_order_ ? 1 : 0)) {}
 
   void start(const std::string& cursor) {
-    if (!reader_->demand({"SCAN", "0"})) return;
+    if (!reader_->require_permission({"SCAN", "0"})) return;
     uint64_t number = 0;
     if (!cursor.empty() && !(in_order_ ? cursor.starts_with(prefix_) : parse_whole_text(cursor, number)))
-      return reader_->fail(foreign_cursor());
+      return reader_->fail(invalid_cursor_problem());
     cursor_ = !cursor.empty() ? cursor : in_order_ ? prefix_ : "0";
     // A user who has typed a whole key gets it on the first page, wherever SCAN would come to it.
     // CAIRN.RANGE takes the start "-" for the very first key, so that key is looked up by itself too.

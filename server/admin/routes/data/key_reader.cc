@@ -86,7 +86,7 @@ const PartialReply& PartialReply::operator[](size_t index) const {
 
 std::expected<std::shared_ptr<KeyReader>, Problem> KeyReader::open(const AdminSources& sources, CallPointer call,
                                                                    AdminDone done, std::string_view key) {
-  if (auto refused = refuse_without_token(sources, *call)) return std::unexpected(std::move(*refused));
+  if (auto refused = problem_if_token_required(sources, *call)) return std::unexpected(std::move(*refused));
   const Directory& directory = sources.node->directory();
   const auto named = directory.keyspace_named(call->body.at("keyspace").get<std::string>());
   if (!named || (!is_default(*named) && directory.keyspace(*named).number == 0))
@@ -104,10 +104,10 @@ KeyReader::KeyReader(const AdminSources& sources, CallPointer call, AdminDone do
 
 Instant KeyReader::now() const { return sources_.node->now(); }
 
-bool KeyReader::allows(const Command& command) const { return rules_allow(sources_, *call_, keyspace_, {command}); }
+bool KeyReader::allows(const Command& command) const { return acl_rules_allow(sources_, *call_, keyspace_, {command}); }
 
-bool KeyReader::demand(const Command& command) const {
-  const auto refused = refuse_by_rules(sources_, *call_, keyspace_, {command});
+bool KeyReader::require_permission(const Command& command) const {
+  const auto refused = problem_if_acl_denies(sources_, *call_, keyspace_, {command});
   if (refused) fail(*refused);
   return !refused;
 }
@@ -228,7 +228,7 @@ std::string_view type_in_commands(std::string_view shown) {
   return shown;
 }
 
-Problem foreign_cursor() {
+Problem invalid_cursor_problem() {
   return {.status = 400,
           .detail = "no page of this request has such a cursor",
           .hint = "Send `next` of the page before, or no cursor for the first page.",

@@ -34,7 +34,8 @@ struct KeyDescription {
 };
 
 // Serves one request that reads keys. Its commands run with all rights, so the caller must judge each of them by the
-// rules of the request's user first: with allows() to leave something out, or with demand() to refuse the request.
+// rules of the request's user first: with allows() to leave something out, or with require_permission() to refuse the
+// request.
 //
 // Invariant: after a failure the request has been answered, and no callback runs. Thread safety: on the range loop.
 class KeyReader : public std::enable_shared_from_this<KeyReader> {
@@ -51,7 +52,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
   KeyspaceId keyspace() const { return keyspace_; }
   Instant now() const;
   bool allows(const Command& command) const;
-  bool demand(const Command& command) const;  // False: the request has been answered with 403.
+  bool require_permission(const Command& command) const;  // False: the request has been answered with 403.
 
   // `use` gets one reply for each command, valid during that call. A reply beyond kReplyBytesKept is `cut`, and so is
   // one that is too long to be sent at all. Of the errors, only WRONGTYPE is passed on; any other fails the request.
@@ -77,7 +78,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name);
 // Returns what TYPE answers for a type as the API names it, such as "TSDB-TYPE" for "series".
 std::string_view type_in_commands(std::string_view shown);
-Problem foreign_cursor();  // A 400 for a cursor that no page has given out.
+Problem invalid_cursor_problem();  // A 400 for a cursor that no page has given out.
 
 // The keys that a request's members `prefix`, `pattern` and `type` select.
 struct WantedKeys {

@@ -73,7 +73,7 @@ Problem problem_of_commands(const Error& error) {
 }
 
 void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
-  if (const auto refused = refuse_without_token(s, call)) return done(refused->reply());
+  if (const auto refused = problem_if_token_required(s, call)) return done(refused->reply());
   const json& body = call.body;
   const Caller& caller = call.request.caller;
   const auto keyspace = s.node->directory().keyspace_named(body.value("keyspace", "default"));

@@ -16,11 +16,11 @@ using nlohmann::json;
 
 constexpr uint64_t kUsualKeys = 100, kKeysOfPageMax = 10'000;
 
-bool is_chosen(const RouteCall& call, std::string_view name) {
+bool is_parameter_true(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr && *call.text(name) == "true";
 }
 
-std::string text_of(const RouteCall& call, std::string_view name) {
+std::string parameter_text(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr ? *call.text(name) : "";
 }
 
@@ -34,7 +34,7 @@ std::string link_to(const RouteCall& call, std::string_view bound, const std::st
 
 AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>& reply) {
   if (!reply) return Problem{.status = 503, .detail = reply.error().message}.reply();
-  const size_t step = is_chosen(call, "values") ? 2 : 1;
+  const size_t step = is_parameter_true(call, "values") ? 2 : 1;
   json list = json::array();
   std::string last;
   for (size_t at = 0; at + step <= reply->size(); at += step) {
@@ -49,21 +49,21 @@ AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>
     }
   }
   AdminReply answer = json_reply(list);
-  const bool reverse = is_chosen(call, "reverse");
+  const bool reverse = is_parameter_true(call, "reverse");
   if (list.size() == call.number("limit").value_or(kUsualKeys) && !(reverse && last.empty()))
     answer.headers.emplace_back("Link", reverse ? link_to(call, "end", last) : link_to(call, "start", last + '\0'));
   return answer;
 }
 
 void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  if (const auto refused = refuse_without_token(s, *call)) return done(refused->reply());
+  if (const auto refused = problem_if_token_required(s, *call)) return done(refused->reply());
   const auto id = s.node->directory().keyspace_named(*call->text("name"));
   if (!id) return done(no_keyspace("name").reply());
   if (!is_ordered(*id) && !is_compound(*id)) {
     return done(
         Problem{.status = 409, .detail = "its sharding is not range or compound, so its keys have no order"}.reply());
   }
-  std::vector<std::string> words{"CAIRN.RANGE", text_of(*call, "start"), text_of(*call, "end"), "LIMIT",
+  std::vector<std::string> words{"CAIRN.RANGE", parameter_text(*call, "start"), parameter_text(*call, "end"), "LIMIT",
                                  std::to_string(call->number("limit").value_or(kUsualKeys))};
   if (is_compound(*id) && tag_of_bounds(words[1], words[2]).empty()) {
     return done(
@@ -73,9 +73,9 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
                 .field = "start"}
             .reply());
   }
-  if (is_chosen(*call, "reverse")) words.emplace_back("REV");
-  if (is_chosen(*call, "values")) words.emplace_back("WITHVALUES");
-  if (const auto refused = refuse_by_rules(s, *call, *id, {words})) return done(refused->reply());
+  if (is_parameter_true(*call, "reverse")) words.emplace_back("REV");
+  if (is_parameter_true(*call, "values")) words.emplace_back("WITHVALUES");
+  if (const auto refused = problem_if_acl_denies(s, *call, *id, {words})) return done(refused->reply());
   s.node->walk(*id, words,
                [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
 }

@@ -56,7 +56,7 @@ class RemoteCall {
   // `use` runs on the range loop, and keeps this object alive.
   void with_keyspace(EquivalentCommand command, std::function<void(KeyspaceId)> use) const {
     sources.range_executor->post([this, command = std::move(command), use = std::move(use)] {
-      open_series(sources, call_, command, done_, use);
+      open_series_keyspace(sources, call_, command, done_, use);
     });
   }
 
@@ -187,7 +187,7 @@ void add_prometheus_routes(RouteTable& table, const AdminSources& sources) {
                      .parameters = {{.name = "name", .help = "name of the keyspace", .example = "default"}},
                      .body = R"({"type": "string", "description": "protobuf in snappy's block format"})",
                      .body_type = kProtobuf,
-                     .answers = series_answers(success),
+                     .answers = documented_series_responses(success),
                      .run = std::move(run)});
   };
   add("/v1/keyspaces/{name}/prometheus/write", "writePrometheus", "Prometheus' remote write",

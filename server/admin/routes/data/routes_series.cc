@@ -50,8 +50,9 @@ void find_series(const AdminSources& s, const CallPointer& call, const AdminDone
       return false;
     });
   };
-  open_series(s, call, {{"TS.QUERYINDEX", *call->text("filter")}}, done,
-              [&s, search, found](KeyspaceId id) { s.node->series().search(id, search, kReplyBytesMax, found); });
+  open_series_keyspace(s, call, {{"TS.QUERYINDEX", *call->text("filter")}}, done, [&s, search, found](KeyspaceId id) {
+    s.node->series().search(id, search, kReplyBytesMax, found);
+  });
 }
 
 AdminReply plot_reply(const std::string& key, const series::Plot& plot) {
@@ -77,11 +78,12 @@ void plot_series(const AdminSources& s, const CallPointer& call, const AdminDone
       return false;
     });
   };
-  open_series(s, call, {{"TS.RANGE", *call->text("key"), "-", "+"}}, done, [&s, call, plotted](KeyspaceId keyspace) {
-    s.node->series().plot(keyspace, *call->text("key"), call->number("from").value_or(0),
-                          call->number("to").value_or(series::kTimeMax), call->number("width").value_or(kUsualWidth),
-                          plotted);
-  });
+  open_series_keyspace(s, call, {{"TS.RANGE", *call->text("key"), "-", "+"}}, done,
+                       [&s, call, plotted](KeyspaceId keyspace) {
+                         s.node->series().plot(keyspace, *call->text("key"), call->number("from").value_or(0),
+                                               call->number("to").value_or(series::kTimeMax),
+                                               call->number("width").value_or(kUsualWidth), plotted);
+                       });
 }
 }  // namespace
 
@@ -101,7 +103,7 @@ void add_series_routes(RouteTable& table, const AdminSources& sources) {
                       {"limit", ParameterKind::kNumber, "series to list, 100 by default", "100", "", 1,
                        kListedSeriesMax}},
        .body = {},
-       .answers = series_answers({200, kJson, "SeriesList", "The first ones, and how many there are"}),
+       .answers = documented_series_responses({200, kJson, "SeriesList", "The first ones, and how many there are"}),
        .run = [&sources](const CallPointer& call, const AdminDone& done) { find_series(sources, call, done); }});
   table.push_back(
       {.method = "GET",
@@ -116,7 +118,7 @@ void add_series_routes(RouteTable& table, const AdminSources& sources) {
                       {"width", ParameterKind::kNumber, "columns at most, 500 by default", "500", "", 1,
                        series::kPlotWidthMax}},
        .body = {},
-       .answers = series_answers({200, kJson, "SeriesPlot", "The columns that have samples"}),
+       .answers = documented_series_responses({200, kJson, "SeriesPlot", "The columns that have samples"}),
        .run = [&sources](const CallPointer& call, const AdminDone& done) { plot_series(sources, call, done); }});
 }
 

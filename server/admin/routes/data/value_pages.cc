@@ -49,7 +49,7 @@ struct ValuePage {
 };
 
 // The first `most` bytes, or a few less so that no character of UTF-8 is torn apart.
-std::string_view whole_characters(std::string_view text, size_t most) {
+std::string_view truncate_at_utf8_boundary(std::string_view text, size_t most) {
   if (text.size() <= most) return text;
   for (size_t end = most; end + kUtf8TailMax >= most; --end) {
     if ((static_cast<uint8_t>(text[end]) & 0xC0) != 0x80) return text.substr(0, end);
@@ -67,40 +67,40 @@ json excerpt_json(std::string_view text, uint64_t whole_bytes) {
 json element_json(const PartialReply& string) {
   if (string.type == 0) return nullptr;
   const uint64_t whole = string.type == '$' ? static_cast<uint64_t>(string.number) : string.text.size();
-  return excerpt_json(whole_characters(string.text, kElementBytesShown), whole);
+  return excerpt_json(truncate_at_utf8_boundary(string.text, kElementBytesShown), whole);
 }
 
 // ---- the command that reads a page of each type ----
 
-KeyReader::Command ask_string(const ValueQuestion& q) {
+KeyReader::Command string_page_command(const ValueQuestion& q) {
   return {"GETRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + kStringPageBytes)};
 }
-KeyReader::Command ask_list(const ValueQuestion& q) {
+KeyReader::Command list_page_command(const ValueQuestion& q) {
   return {"LRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + q.count - 1)};
 }
-KeyReader::Command ask_sorted_set(const ValueQuestion& q) {
+KeyReader::Command sorted_set_page_command(const ValueQuestion& q) {
   return {"ZRANGE", q.key.key, std::to_string(q.at.first), std::to_string(q.at.first + q.count - 1), "WITHSCORES"};
 }
-KeyReader::Command ask_by_scan(const ValueQuestion& q) {
+KeyReader::Command scan_page_command(const ValueQuestion& q) {
   return {q.key.type == "hash" ? "HSCAN" : "SSCAN", q.key.key, std::to_string(q.at.first), "COUNT",
           std::to_string(q.count)};
 }
 // These two ask for one element more than the page shows, to learn whether there is another page.
-KeyReader::Command ask_stream(const ValueQuestion& q) {
+KeyReader::Command stream_page_command(const ValueQuestion& q) {
   return {"XRANGE", q.key.key, fmt::format("{}-{}", q.at.first, q.at.second),
           "+",      "COUNT",   std::to_string(q.count + 1)};
 }
-KeyReader::Command ask_series(const ValueQuestion& q) {
+KeyReader::Command series_page_command(const ValueQuestion& q) {
   return {"TS.RANGE", q.key.key, std::to_string(q.at.first), "+", "COUNT", std::to_string(q.count + 1)};
 }
-KeyReader::Command ask_document(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
-KeyReader::Command ask_filter(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
+KeyReader::Command document_page_command(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
+KeyReader::Command filter_page_command(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
 
 // ---- how each type turns the reply into a page ----
 
 ValuePage page_of_string(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
-  const std::string_view part = whole_characters(reply.text, kStringPageBytes);
+  const std::string_view part = truncate_at_utf8_boundary(reply.text, kStringPageBytes);
   page.items.push_back({{"offset", q.at.first}, {"value", excerpt_json(part, part.size())}});
   if (part.size() < reply.text.size()) page.next = {q.at.first + part.size()};
   return page;
@@ -166,9 +166,9 @@ ValuePage page_of_series(const ValueQuestion& q, const PartialReply& reply) {
 // The pages show as much of the text as was kept of the reply. If more follows, the last page is cut.
 ValuePage page_of_document(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
-  const std::string_view kept = reply.cut ? whole_characters(reply.text, reply.text.size() - 1) : reply.text;
+  const std::string_view kept = reply.cut ? truncate_at_utf8_boundary(reply.text, reply.text.size() - 1) : reply.text;
   const std::string_view rest = kept.substr(std::min<uint64_t>(q.at.first, kept.size()));
-  const std::string_view part = whole_characters(rest, kStringPageBytes);
+  const std::string_view part = truncate_at_utf8_boundary(rest, kStringPageBytes);
   const uint64_t unkept = reply.cut ? static_cast<uint64_t>(reply.number) - kept.size() : 0;
   if (part.size() < rest.size()) page.next = {q.at.first + part.size()};
   page.items.push_back({{"offset", q.at.first}, {"value", excerpt_json(part, part.size() + (page.next ? 0 : unkept))}});
@@ -209,15 +209,15 @@ struct ValuePager {
   ValuePage (*page)(const ValueQuestion&, const PartialReply&);
   uint64_t first_max = uint64_t{1} << 62;  // The highest ValuePosition::first that the command takes.
 };
-constexpr std::array<ValuePager, 9> kValuePagers{{{"string", ask_string, page_of_string},
-                                                  {"list", ask_list, page_by_index},
-                                                  {"zset", ask_sorted_set, page_by_index},
-                                                  {"hash", ask_by_scan, page_by_scan, UINT64_MAX},
-                                                  {"set", ask_by_scan, page_by_scan, UINT64_MAX},
-                                                  {"stream", ask_stream, page_of_stream, UINT64_MAX},
-                                                  {"TSDB-TYPE", ask_series, page_of_series, INT64_MAX},
-                                                  {"ReJSON-RL", ask_document, page_of_document},
-                                                  {"MBbloom--", ask_filter, page_of_filter}}};
+constexpr std::array<ValuePager, 9> kValuePagers{{{"string", string_page_command, page_of_string},
+                                                  {"list", list_page_command, page_by_index},
+                                                  {"zset", sorted_set_page_command, page_by_index},
+                                                  {"hash", scan_page_command, page_by_scan, UINT64_MAX},
+                                                  {"set", scan_page_command, page_by_scan, UINT64_MAX},
+                                                  {"stream", stream_page_command, page_of_stream, UINT64_MAX},
+                                                  {"TSDB-TYPE", series_page_command, page_of_series, INT64_MAX},
+                                                  {"ReJSON-RL", document_page_command, page_of_document},
+                                                  {"MBbloom--", filter_page_command, page_of_filter}}};
 
 void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValuePage page) {
   json body = {{"key", reader.json_of(key)},
@@ -239,7 +239,7 @@ void answer_with_groups(const std::shared_ptr<KeyReader>& reader, const KeyDescr
 // A reply that is too long is asked for again with fewer elements. A single element is shown as far as it was kept.
 void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager& pager, ValueQuestion question) {
   const KeyReader::Command command = pager.ask(question);
-  if (!reader->demand(command)) return;
+  if (!reader->require_permission(command)) return;
   reader->read({command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
     const PartialReply& reply = replies[0];
     if (reply.cut && reply.type != '$' && question.count > 1) {
@@ -257,7 +257,7 @@ void begin_value_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion qu
   const auto* pager = std::ranges::find(kValuePagers, key.type, &ValuePager::type);
   if (pager == kValuePagers.end())
     return reader->fail({.status = 409, .detail = "this version cannot show a value of the type " + key.type});
-  if (question.at.first > pager->first_max) return reader->fail(foreign_cursor());
+  if (question.at.first > pager->first_max) return reader->fail(invalid_cursor_problem());
   const uint64_t element_bytes = key.bytes.value_or(0) / std::max<uint64_t>(1, key.length.value_or(1)) + 1;
   question.count = std::clamp<uint64_t>(kValuePageBytes / element_bytes, 1, question.count);
   read_value_page(reader, *pager, std::move(question));
@@ -271,9 +271,9 @@ void answer_value_page(const AdminSources& sources, const CallPointer& call, con
   const auto opened = KeyReader::open(sources, call, done, *key);
   if (!opened) return done(opened.error().reply());
   const std::shared_ptr<KeyReader>& reader = *opened;
-  if (!reader->demand({"TYPE", *key}) || !reader->demand({"PTTL", *key})) return;
+  if (!reader->require_permission({"TYPE", *key}) || !reader->require_permission({"PTTL", *key})) return;
   const auto at = ValuePosition::parse(call->body.value("cursor", ""));
-  if (!at) return reader->fail(foreign_cursor());
+  if (!at) return reader->fail(invalid_cursor_problem());
   const uint64_t limit = call->body.value("limit", uint64_t{50});
   reader->describe({*key}, [reader, at = *at, limit](std::vector<KeyDescription> keys) {
     begin_value_page(reader, {std::move(keys.front()), at, limit});

@@ -53,7 +53,7 @@ Result<void> BenchCluster::start(const BenchLayout& layout) {
   const RigNode& first = rig_->nodes().front();
   CAIRN_TRY_VOID(poll([&] { return rig_->ask(first, bench_call("GET", "/readyz")).status == 200; }, "the cluster"));
   for (const BenchKeyspace& keyspace : layout_.keyspaces) CAIRN_TRY_VOID(create(keyspace));
-  return restore();
+  return heal_links_and_wait();
 }
 
 // Fails with kInUse if a port is taken. The caller may then try other ports.
@@ -105,15 +105,15 @@ Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
   return {};
 }
 
-Result<void> BenchCluster::restore() {
+Result<void> BenchCluster::heal_links_and_wait() {
   if (files_->options().lab) {
     CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kHeal}));
     CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kDelay, .delay_ms = layout_.delay_ms}));
   }
-  return poll([this] { return is_at_rest(); }, "all ranges to be healthy and led by their owners");
+  return poll([this] { return all_ranges_are_stable(); }, "all ranges to be healthy and led by their owners");
 }
 
-bool BenchCluster::is_at_rest() {
+bool BenchCluster::all_ranges_are_stable() {
   const auto is_known = [this](const BenchKeyspace& keyspace) {
     return std::ranges::count(ranges_, keyspace.name, &BenchRange::keyspace) > 0;
   };

@@ -30,7 +30,7 @@ class BenchCluster {
  public:
   Result<void> start(const BenchLayout& layout);
   // Repairs all cut network links, and waits until every node reports all ranges as healthy and settled.
-  Result<void> restore();
+  Result<void> heal_links_and_wait();
   // Waits until `condition` holds. `what`, such as "the first write", names the awaited event in the error.
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
@@ -43,14 +43,14 @@ class BenchCluster {
  private:
   Result<void> start_nodes();
   Result<void> create(const BenchKeyspace& keyspace);
-  bool is_at_rest();
+  bool all_ranges_are_stable();
   Result<void> poll(const std::function<bool()>& question, std::string_view what);
   Error timeout_error(std::string_view what) const;
 
   BenchLayout layout_;
   std::unique_ptr<DemoClusterDirectory> files_;
   std::unique_ptr<LabCluster> rig_;
-  std::vector<BenchRange> ranges_;  // The ranges as restore() has found them.
+  std::vector<BenchRange> ranges_;  // The ranges as heal_links_and_wait() has found them.
   std::string last_answer_;
 };
 

@@ -41,16 +41,16 @@ class FaultRound {
     for (FaultProbes& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
     if (fault_ == BenchFault::kKill) CAIRN_TRY_VOID(rig_.switch_node(NodeSwitch::kStart, node(0).number));
-    CAIRN_TRY_VOID(cluster_.restore());
+    CAIRN_TRY_VOID(cluster_.heal_links_and_wait());
     CAIRN_TRY_VOID(wait_for_replies("the last replies"));
-    for (FaultProbes& clients : witnesses_) clients.audit();
+    for (FaultProbes& clients : witnesses_) clients.verify_acknowledged_writes();
     return wait_for_replies("a read of all replicas");
   }
 
   // `keyspace` is an index into the plan's keyspaces.
   HistoryCounts counts(size_t keyspace) const { return witnesses_[keyspace].history().counts(); }
-  TakenWrites taken(size_t keyspace, FaultSide side) const {
-    return witnesses_[keyspace].history().taken(side, struck_at_, ended_at_);
+  TakenWrites acknowledged_between(size_t keyspace, FaultSide side) const {
+    return witnesses_[keyspace].history().acknowledged_between(side, struck_at_, ended_at_);
   }
 
  private:
@@ -99,8 +99,9 @@ class FaultRound {
   Result<void> wait_for_writes(FaultSide side, Instant since, uint64_t count, std::string_view when) {
     for (size_t i = 0; i < witnesses_.size(); ++i) {
       if (plan_.keyspaces[i].needs_all && struck_at_ != kNever) continue;
-      CAIRN_TRY_VOID(wait_for([&] { return witnesses_[i].history().taken(side, since, kNever).count >= count; },
-                              fmt::format("writes to {} {}", plan_.keyspaces[i].name, when)));
+      CAIRN_TRY_VOID(
+          wait_for([&] { return witnesses_[i].history().acknowledged_between(side, since, kNever).count >= count; },
+                   fmt::format("writes to {} {}", plan_.keyspaces[i].name, when)));
     }
     return {};
   }
@@ -138,8 +139,8 @@ Result<void> measure_faults(const BenchPlan& plan, BenchFault fault, BenchScores
       add("lost", counts.lost);
       add("reads", counts.reads);
       add("stale", counts.stale);
-      if (cuts) add("off_writes", round.taken(i, FaultSide::kStruck).count);
-      if (const auto first = round.taken(i, FaultSide::kSpared).first_after)
+      if (cuts) add("off_writes", round.acknowledged_between(i, FaultSide::kStruck).count);
+      if (const auto first = round.acknowledged_between(i, FaultSide::kSpared).first_after)
         first_writes[name].push_back(in_ms(*first));
     }
   }

@@ -68,14 +68,14 @@ void FaultProbes::read(Side& side) {
   });
 }
 
-void FaultProbes::audit() {
+void FaultProbes::verify_acknowledged_writes() {
   for (const size_t number : history_.acknowledged()) {
     ++unanswered_;
-    audit_one(number);
+    verify_write(number);
   }
 }
 
-void FaultProbes::audit_one(size_t write) {
+void FaultProbes::verify_write(size_t write) {
   auditor_.send({"CAIRN.WITH", "ALL", "GET", key_of(write)}, [this, write](const ReplyHead& reply) {
     if (reply.type != '-') {
       if (!has_value(reply)) history_.miss_at_end(write);
@@ -84,7 +84,7 @@ void FaultProbes::audit_one(size_t write) {
     }
     to_audit_again_.push_back(write);
     auditor_.after(kWitnessPause, [this] {
-      for (const size_t number : std::exchange(to_audit_again_, {})) audit_one(number);
+      for (const size_t number : std::exchange(to_audit_again_, {})) verify_write(number);
     });
   });
 }

@@ -31,7 +31,7 @@ class FaultProbes {
   void stop() { stopped_ = true; }  // Commands that are under way still enter the history.
 
   // After stop(), and when all is well again: asks all replicas for each acknowledged write, until they answer.
-  void audit();
+  void verify_acknowledged_writes();
   bool busy() const { return unanswered_ > 0; }
 
   const ClientHistory& history() const { return history_; }
@@ -47,7 +47,7 @@ class FaultProbes {
   std::string key_of(size_t write) const { return places_.prefix + std::to_string(write); }
   void write(FaultSide side, BenchConnection& connection);
   void read(Side& side);
-  void audit_one(size_t write);
+  void verify_write(size_t write);
 
   LabCluster& rig_;
   Places places_;

@@ -37,11 +37,11 @@ void SetLoadGenerator::start(Duration time, double rate) {
   clients_.front().due = began_;
   for (size_t i = 1; i < clients_.size(); ++i) {
     clients_[i].due = began_ + i * interval_ / clients_.size();
-    interval_ == 0 ? send(clients_[i], began_) : next(clients_[i]);
+    interval_ == 0 ? send(clients_[i], began_) : schedule_next_request(clients_[i]);
   }
 }
 
-void SetLoadGenerator::next(Client& client) {
+void SetLoadGenerator::schedule_next_request(Client& client) {
   const Instant now = cluster_.rig().now();
   const Instant due = interval_ == 0 ? now : client.due;
   client.done = std::max(due, now) >= end_;
@@ -64,7 +64,7 @@ void SetLoadGenerator::send(Client& client, Instant since) {
                              times_ms_.push_back(in_ms(client.last_reply - since));
                            }
                            client.due += interval_;
-                           next(client);
+                           schedule_next_request(client);
                          });
 }
 

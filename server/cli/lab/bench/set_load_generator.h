@@ -35,7 +35,7 @@ class SetLoadGenerator {
     uint64_t sets = 0;
     bool done = false;
   };
-  void next(Client& client);
+  void schedule_next_request(Client& client);
   void send(Client& client, Instant since);
   Result<void> check_connections() const;
 

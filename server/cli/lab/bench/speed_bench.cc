@@ -23,7 +23,8 @@ double median_ratio(const std::vector<double>& own, const std::vector<double>& b
   return quantile_of(std::move(ratios), 0.5);
 }
 
-Result<SetFigures> highest_load(BenchCluster& cluster, std::string_view keyspace, Duration time, uint64_t seed) {
+Result<SetFigures> measure_peak_throughput(BenchCluster& cluster, std::string_view keyspace, Duration time,
+                                           uint64_t seed) {
   SetLoadGenerator load(cluster, keyspace, seed);
   CAIRN_TRY_VOID(load.connect());
   load.start(time);
@@ -32,7 +33,7 @@ Result<SetFigures> highest_load(BenchCluster& cluster, std::string_view keyspace
 
 Result<KeyspaceScores> speed_round(BenchCluster& cluster, const BenchKeyspace& keyspace, Duration time, uint64_t seed) {
   CAIRN_TRY(const std::string before, cluster.metrics());
-  CAIRN_TRY(const SetFigures figures, highest_load(cluster, keyspace.name, time, seed));
+  CAIRN_TRY(const SetFigures figures, measure_peak_throughput(cluster, keyspace.name, time, seed));
   CAIRN_TRY(const std::string after, cluster.metrics());
   const auto per_set = [&](std::string_view metric) {
     return (metric_total(after, metric) - metric_total(before, metric)) / figures.sets;
@@ -48,7 +49,8 @@ Result<KeyspaceScores> speed_round(BenchCluster& cluster, const BenchKeyspace& k
       {"syncs", per_set("cairn_log_syncs_total")}};
 }
 
-Result<double> p99_beside(BenchCluster& cluster, std::string_view keyspace, Duration time, double rate, uint64_t seed) {
+Result<double> measure_p99_with_neighbour(BenchCluster& cluster, std::string_view keyspace, Duration time, double rate,
+                                          uint64_t seed) {
   SetLoadGenerator watched(cluster, "default", seed), neighbour(cluster, keyspace, seed + 1);
   CAIRN_TRY_VOID(watched.connect());
   CAIRN_TRY_VOID(neighbour.connect());
@@ -92,11 +94,12 @@ Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
     keyspaces.push_back(kBenchBaseline);
   BenchCluster cluster;
   CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = keyspaces}));
-  CAIRN_TRY(const SetFigures highest, highest_load(cluster, kBenchBaseline.name, plan.round, 0));
+  CAIRN_TRY(const SetFigures highest, measure_peak_throughput(cluster, kBenchBaseline.name, plan.round, 0));
   std::map<std::string_view, std::vector<double>> p99s;
   for (unsigned round = 0; round < plan.rounds; ++round) {
     for (const BenchKeyspace& keyspace : order_for_round(keyspaces, round)) {
-      CAIRN_TRY(const double p99, p99_beside(cluster, keyspace.name, plan.round, highest.per_second / 10, round));
+      CAIRN_TRY(const double p99,
+                measure_p99_with_neighbour(cluster, keyspace.name, plan.round, highest.per_second / 10, round));
       p99s[keyspace.name].push_back(p99);
     }
   }

@@ -142,7 +142,7 @@ Result<void> DemoClusterDirectory::prepare() {
   }
   if (options_.tls) {
     const CertsFolder certs{dir_ / "certs", dir_ / "ca.key", std::time(nullptr)};
-    CAIRN_TRY_VOID(certs.complete({}, CertsFolder::kAuthorityLifetime));
+    CAIRN_TRY_VOID(certs.create_missing_certificates({}, CertsFolder::kAuthorityLifetime));
   }
   const bool changes = !resumed_ || options_.tls || !options_.settings.empty() || !options_.sites.empty();
   for (unsigned i = 1; i <= count_ && changes; ++i) CAIRN_TRY_VOID(write_file(i));

@@ -56,7 +56,7 @@ LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
   ::sigaction(SIGINT, &action, nullptr);
   ::sigaction(SIGTERM, &action, nullptr);
   for (const DemoNode& place : files.nodes()) register_node(place, nodes_.size() + 1);
-  watch();
+  poll_node_processes();
 }
 
 void LabCluster::register_node(const DemoNode& place, uint64_t number) {
@@ -80,16 +80,16 @@ Executor& LabCluster::executor() { return runtime_->loop; }
 boost::asio::io_context& LabCluster::context() { return runtime_->loop.context(); }
 bool LabCluster::interrupted() { return g_interrupted; }
 
-void LabCluster::watch() {
+void LabCluster::poll_node_processes() {
   for (RigNode& node : nodes_) {
-    if (!node.process.look()) continue;
+    if (!node.process.poll_for_exit()) continue;
     disconnect(node);
     if (ended_) ended_(node);
   }
-  executor().run_after(kWatchEvery, [this] { watch(); });
+  executor().run_after(kWatchEvery, [this] { poll_node_processes(); });
 }
 
-void LabCluster::turn() {
+void LabCluster::run_ready_handlers() {
   constexpr int kHandlersAtOnce = 64;
   context().run_one();
   for (int i = 1; i < kHandlersAtOnce && context().poll_one() != 0; ++i) {
@@ -100,7 +100,7 @@ bool LabCluster::run_until(const std::function<bool()>& condition, Duration limi
   const Instant end = limit == kNever ? kNever : now() + limit;
   const TimerId alarm = limit == kNever ? 0 : executor().run_after(limit, [] {});
   bool met = false;
-  while (!interrupted() && !(met = condition()) && now() < end) turn();
+  while (!interrupted() && !(met = condition()) && now() < end) run_ready_handlers();
   executor().cancel(alarm);
   return met;
 }
@@ -146,7 +146,8 @@ void LabCluster::stop() {
   (void)change_links({.kind = LinkChange::Kind::kHeal});  // The nodes need working links to shut down cleanly.
   for (RigNode& node : nodes_) node.process.terminate();
   const Instant end = now() + kStopLimit;
-  while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); })) turn();
+  while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); }))
+    run_ready_handlers();
 }
 
 const RigNode* LabCluster::first_dead() const {

@@ -78,8 +78,8 @@ class LabCluster {
   void await_join(Instant answer_by, Added done);
   Result<void> spawn(RigNode& node);
   void disconnect(RigNode& node);
-  void watch();
-  void turn();
+  void poll_node_processes();
+  void run_ready_handlers();
 
   const DemoClusterDirectory& files_;
   Tell ended_;

@@ -67,7 +67,7 @@ void NodeProcess::terminate() {
   signal(SIGCONT);
 }
 
-bool NodeProcess::look() {
+bool NodeProcess::poll_for_exit() {
   if (!exists_ || ::waitpid(pid_, &status_, WNOHANG | WUNTRACED | WCONTINUED) != pid_) return false;
   if (WIFSTOPPED(status_) || WIFCONTINUED(status_)) {
     if (state_ != State::kDead) state_ = WIFSTOPPED(status_) ? State::kPaused : State::kRunning;

@@ -22,7 +22,7 @@ class NodeProcess {
   void resume();
   void terminate();  // Asks the child to end, also if it is paused.
   // Notices what has happened to the child, whoever did it. Returns true once, when the child has ended.
-  bool look();
+  bool poll_for_exit();
   void wait_for_end();
 
   State state() const { return state_; }

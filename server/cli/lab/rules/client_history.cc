@@ -17,7 +17,7 @@ std::vector<size_t> ClientHistory::acknowledged() const {
   return numbers;
 }
 
-TakenWrites ClientHistory::taken(FaultSide side, Instant since, Instant until) const {
+TakenWrites ClientHistory::acknowledged_between(FaultSide side, Instant since, Instant until) const {
   TakenWrites taken;
   for (const Write& write : writes_) {
     if (write.side != side || write.began < since || write.answered == kNever || write.answered > until) continue;

@@ -35,7 +35,7 @@ class ClientHistory {
   void miss_at_end(size_t write) { writes_.at(write).missing = true; }
 
   std::vector<size_t> acknowledged() const;
-  TakenWrites taken(FaultSide side, Instant since, Instant until) const;
+  TakenWrites acknowledged_between(FaultSide side, Instant since, Instant until) const;
   HistoryCounts counts() const;
 
  private:

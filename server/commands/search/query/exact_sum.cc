@@ -46,7 +46,7 @@ long double ExactSum::value() const {
   return sum;
 }
 
-long double ExactSum::spread(uint64_t count, const ExactSum& sum, const ExactSum& squares) {
+long double ExactSum::variance_numerator(uint64_t count, const ExactSum& sum, const ExactSum& squares) {
   ExactSum spread;
   for (const auto& [place, digit] : squares.digits()) spread.places_[place] += Wide{digit} * count;
   const auto digits = sum.digits();

@@ -15,7 +15,7 @@ class ExactSum {
   void add_square(double number);
   long double value() const;
   // Returns count * (the sum of the squares) - (the sum)^2 for `count` numbers.
-  static long double spread(uint64_t count, const ExactSum& sum, const ExactSum& squares);
+  static long double variance_numerator(uint64_t count, const ExactSum& sum, const ExactSum& squares);
 
   void write(std::string& out) const;
   void merge(Decoder& in);

@@ -17,7 +17,7 @@ void take_row(std::string_view encoded, Row& row) {
   for (Value& value : row) value = take_value(encoded);
 }
 
-bool Gathering::admit(Row& row, std::string_view order, Work& work) {
+bool Gathering::process_row(Row& row, std::string_view order, Work& work) {
   for (const Step& step : stage_.steps) {
     Value value = step.expression.evaluate(row, stack_, work);
     if (!work.ok() || (!step.slot && !value.is_true())) return false;
@@ -33,17 +33,17 @@ bool Gathering::admit(Row& row, std::string_view order, Work& work) {
     if (!work.add(1, row[key.slot].text.size())) return false;
     put_value(rank_, row[key.slot], key.descending);
   }
-  return can_enter(rank_.append(order));
+  return ranks_within_limit(rank_.append(order));
 }
 
-void Gathering::keep(const Row& row, Work& work) {
+void Gathering::keep_ranked_row(const Row& row, Work& work) {
   std::string encoded;
   for (const Value& value : row) put_value(encoded, value);
   work.add_free(3 + row.size() / 4, encoded.size());
   insert(rank_, std::move(encoded));
 }
 
-bool Gathering::can_enter(std::string_view rank) const {
+bool Gathering::ranks_within_limit(std::string_view rank) const {
   if (!hint_.empty() && rank >= hint_) return false;
   return rows_.size() < stage_.to || (!rows_.empty() && rank < rows_.rbegin()->first);
 }
@@ -127,7 +127,7 @@ bool Gathering::merge(std::string_view page) {
   while (!in.at_end()) {
     const std::string_view name = in.bytes();
     if (!stage_.groups) {
-      if (const std::string_view encoded = in.bytes(); can_enter(name)) insert(name, std::string(encoded));
+      if (const std::string_view encoded = in.bytes(); ranks_within_limit(name)) insert(name, std::string(encoded));
       continue;
     }
     for (const auto& reduction : group(name)) {

@@ -17,9 +17,9 @@ class Gathering {
   explicit Gathering(const Stage& stage, std::string_view hint = {}) : stage_(stage), hint_(hint) {}
 
   // Runs the stage's APPLY and FILTER steps on a row. `order` is a tie-breaker that is unique to the row. Returns true
-  // if the row is among the best so far; the caller must then call keep().
-  bool admit(Row& row, std::string_view order, Work& work);
-  void keep(const Row& row, Work& work);
+  // if the row is among the best so far; the caller must then call keep_ranked_row().
+  bool process_row(Row& row, std::string_view order, Work& work);
+  void keep_ranked_row(const Row& row, Work& work);
   void keep_key(std::string_view key) { insert(rank_, std::string(key)); }  // Keeps it in the place of the row.
 
   std::string page() const;
@@ -36,7 +36,7 @@ class Gathering {
  private:
   using Group = std::vector<std::unique_ptr<ReducerState>>;
 
-  bool can_enter(std::string_view rank) const;
+  bool ranks_within_limit(std::string_view rank) const;
   void insert(std::string_view rank, std::string encoded);
   Group& group(std::string_view values);
   void add_to_groups(const Row& row, std::string_view order, Work& work);

@@ -438,7 +438,7 @@ class PlanParser {
     if (made.kind == kQuantile) made.quantile = in.number();
     if (made.quantile < 0 || made.quantile > 1) failure_.fail("ERR a QUANTILE is a number from 0 to 1");
     if (made.kind == kFirstValue && in.take("BY")) made.by = sort_keys(in);
-    if (in.more()) failure_.fail("ERR wrong number of arguments for ", function, ", at " + cited(in.word()));
+    if (in.more()) failure_.fail("ERR wrong number of arguments for ", function, ", at " + quote_for_error(in.word()));
     return made;
   }
 

@@ -80,8 +80,8 @@ void explain_clause(const Definition& index, const Clause& clause, size_t depth,
     out += kNames[static_cast<size_t>(clause.kind)];
   }
   const auto add = [&out](const std::string& word) { out.append(" ").append(word); };
-  if (clause.kind >= kMissing) add(cited(index.fields[clause.field].alias));
-  if (clause.kind >= kExact && clause.kind <= kInfix) add(cited(clause.text));
+  if (clause.kind >= kMissing) add(quote_for_error(index.fields[clause.field].alias));
+  if (clause.kind >= kExact && clause.kind <= kInfix) add(quote_for_error(clause.text));
   if (clause.kind == kNumbers) {
     add((clause.low_open ? '(' : '[') + number_text(clause.low));
     add(number_text(clause.high) + (clause.high_open ? ')' : ']'));

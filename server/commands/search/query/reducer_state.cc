@@ -56,7 +56,7 @@ class Summing final : public ReducerState {
     if (count_ == 0) return {};
     if (reducer.kind == Reducer::Kind::kAvg) return rounded(sum_.value() / count + infinite_);
     if (count_ == 1 || infinite_ != 0) return Value::of_number(count_ == 1 ? 0 : NAN);
-    return rounded(std::sqrt(ExactSum::spread(count_, sum_, squares_) / (count * (count - 1))));
+    return rounded(std::sqrt(ExactSum::variance_numerator(count_, sum_, squares_) / (count * (count - 1))));
   }
   size_t bytes() const override { return sizeof *this + sum_.bytes() + squares_.bytes(); }
 

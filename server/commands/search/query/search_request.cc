@@ -32,11 +32,11 @@ class PlanPageMaker final : public SearchPageBuilder {
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
     if (!judge_.accepts(document, work) || is_too_far(work) || !judge_.is_indexed()) return 1 + work.done;
-    if (load(document, true, work) && has_distance() && gathering_.admit(row_, document.key(), work)) {
+    if (load(document, true, work) && has_distance() && gathering_.process_row(row_, document.key(), work)) {
       if (content_ == PageContent::kRanks) {
         gathering_.keep_key(document.key());
       } else if (load(document, false, work)) {
-        gathering_.keep(row_, work);
+        gathering_.keep_ranked_row(row_, work);
       }
     }
     failure_ = gathering_.bytes() > kGatheredBytesMax ? kGathersTooMuch : work.failure;
@@ -80,7 +80,7 @@ class PlanPageMaker final : public SearchPageBuilder {
 
   Value read_path(const Source& source, Document& document, Work& work) {
     if (source.path == nullptr || !work.ok()) return {};
-    auto shown = shown_at(document, *source.path, source.kind == Source::Kind::kAllMatches);
+    auto shown = display_value_at_path(document, *source.path, source.kind == Source::Kind::kAllMatches);
     if (!shown) work.failure = path_error_ = shown.error().message;
     // The whole document may be returned, however large it is.
     if (!shown || (!source.path->steps.empty() && !work.add(shown->work))) return {};
@@ -216,7 +216,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
         take_row(rows_.begin()->second, row);
         Work of_row{kDocumentWorkMax + rows_.begin()->second.size()};  // A group may be far larger than a document.
         of_row.add_free(1 + row.size() / 4, rows_.begin()->second.size());
-        if (gathering.admit(row, order, of_row)) gathering.keep(row, of_row);
+        if (gathering.process_row(row, order, of_row)) gathering.keep_ranked_row(row, of_row);
         if (!of_row.ok() || !work.add(of_row.done)) return of_row.ok() ? work.failure : of_row.failure;
         if (gathering.bytes() > kGatheredBytesMax) return kGathersTooMuch;
       }

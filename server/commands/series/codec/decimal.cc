@@ -41,7 +41,8 @@ struct Scale {
 };
 
 // It estimates the bits that some of the values need, and stops above `enough`.
-uint64_t estimate(std::span<const Sample> samples, Scale scale, uint64_t correction_weight, uint64_t enough) {
+uint64_t estimate_encoded_bits(std::span<const Sample> samples, Scale scale, uint64_t correction_weight,
+                               uint64_t enough) {
   uint64_t bits = 0;
   const size_t stride = samples.size() / kValuesTried + 1;
   for (size_t i = 0; i < samples.size() && bits <= enough; i += stride) {
@@ -57,7 +58,7 @@ Scale choose_scale(std::span<const Sample> samples, uint64_t correction_weight) 
   uint64_t least = ~uint64_t{0};
   for (unsigned exponent = 0; exponent < kPowersOfTen.size(); ++exponent) {
     for (const bool single : {false, true}) {
-      const uint64_t bits = estimate(samples, {exponent, single}, correction_weight, least);
+      const uint64_t bits = estimate_encoded_bits(samples, {exponent, single}, correction_weight, least);
       if (bits >= least) continue;
       best = {exponent, single};
       least = bits;

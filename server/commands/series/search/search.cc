@@ -65,7 +65,7 @@ class SeriesSearchParser {
   std::string take_grouping() {
     if (!has_filter_) return "ERR TSDB: GROUPBY should always come after filter";
     if (!equals_ignoring_case(options_.value(1), "REDUCE"))
-      return "ERR TSDB: GROUPBY label needs REDUCE behind it, and not " + cited(options_.value(1));
+      return "ERR TSDB: GROUPBY label needs REDUCE behind it, and not " + quote_for_error(options_.value(1));
     const std::optional<Aggregator> reducer = aggregator_named(options_.value(2));
     if (!reducer || reducer == Aggregator::kFirst || reducer == Aggregator::kLast || reducer == Aggregator::kTwa)
       return "ERR TSDB: invalid reducer type";

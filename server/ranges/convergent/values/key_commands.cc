@@ -88,7 +88,7 @@ struct Shown {
 
 std::string context_of(Stamp dot) { return fmt::format("{:016x}{:016x}", dot.time, dot.actor); }
 
-Stamp item_of_context(std::string_view digits) {
+Stamp parse_context_stamp(std::string_view digits) {
   Stamp item;
   const char* const middle = digits.begin() + digits.size() / 2;
   std::from_chars(digits.begin(), middle, item.time, 16);
@@ -98,7 +98,7 @@ Stamp item_of_context(std::string_view digits) {
 
 // A counter keeps its version (dot) when it is incremented. So a causal context adds this pseudo-stamp after the dot.
 // Its even number distinguishes it, because actor ids are odd.
-Stamp state_of_count(const Part& count) { return {count.number, 2 * count.increments}; }
+Stamp counter_pseudo_stamp(const Part& count) { return {count.number, 2 * count.increments}; }
 
 class KeyCommand {
  public:
@@ -113,7 +113,7 @@ class KeyCommand {
         written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
     clock_.observe(std::max(context.after, state_.newest()));
-    expiries_.settle(state_, context.now_ms, written_ms_ != 0);
+    expiries_.remove_expired(state_, context.now_ms, written_ms_ != 0);
     type_ = type_of(state_);
     // A write removes the parts that are expired or of another type. Otherwise they could become visible again.
     std::erase_if(state_.parts,
@@ -278,7 +278,7 @@ class KeyCommand {
     for (const Part& part : state_.parts) {
       if (part.kind != Part::Kind::kExpiry) context += context_of(part.dot);
       if (!part.is_count()) continue;
-      context += context_of(state_of_count(part));
+      context += context_of(counter_pseudo_stamp(part));
       counts.take(part);
     }
     std::vector<std::string> values;
@@ -303,10 +303,10 @@ class KeyCommand {
       reply_.error("ERR that is no context of CAIRN.SIBLINGS");
       return nullptr;
     }
-    std::map<Stamp, Stamp> named;  // The dots in the context. That of a counter maps to its state_of_count().
+    std::map<Stamp, Stamp> named;  // The dots in the context. That of a counter maps to its counter_pseudo_stamp().
     Stamp last;
     for (size_t at = 0; at < context.size(); at += width) {
-      const Stamp item = item_of_context(context.substr(at, width));
+      const Stamp item = parse_context_stamp(context.substr(at, width));
       item.is_twin() ? named[last] = item : named[last = item];
     }
     const uint64_t deadline = expiries_.deadline_of(state_.parts);
@@ -314,7 +314,7 @@ class KeyCommand {
     Shown resolved{&value, {}};
     for (const Part& part : state_.parts) {
       const auto seen = part.is_count() ? named.find(part.dot) : named.end();
-      if (seen != named.end() && seen->second != Stamp() && seen->second.actor < state_of_count(part).actor)
+      if (seen != named.end() && seen->second != Stamp() && seen->second.actor < counter_pseudo_stamp(part).actor)
         resolved.sum = resolved.sum.value_or(0) + part.number - seen->second.time;
     }
     std::erase_if(state_.parts, [&](const Part& part) {
@@ -383,13 +383,13 @@ std::string merge_refusal(const CommandSpec& spec, Argv argv) {
   return fmt::format("ERR {} cannot be expressed as a merge, and this keyspace has no single leader", what);
 }
 
-bool is_blind(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
+bool is_blind_write(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
 
-static std::string next_row(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
-                            RespWriter& reply) {
+static std::string row_after_command(const CommandSpec& spec, Argv argv, std::string_view row,
+                                     const KeyContext& context, RespWriter& reply) {
   Stamp stamp;
   std::string_view text;
-  const bool plain = is_replaced_row(row, stamp, text);
+  const bool plain = decode_simple_string_row(row, stamp, text);
   if (plain && spec.form == CommandForm::kGet) {
     reply.bulk(text);
     return {};
@@ -398,7 +398,7 @@ static std::string next_row(const CommandSpec& spec, Argv argv, std::string_view
   if ((plain || row.empty()) && spec.effect == Effect::kReplace && argv.size() == 3 && !context.siblings) {
     consensus::StampClock clock;
     clock.observe(std::max(context.after, stamp.time));
-    next = replaced_row({clock.next(context.now_ms), context.actor}, argv[2]);
+    next = encode_simple_string_row({clock.next(context.now_ms), context.actor}, argv[2]);
     reply.ok();
   } else if (auto state = decode_row(row)) {
     KeyCommand command(spec, argv, std::move(*state), context, reply);
@@ -418,9 +418,9 @@ std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row,
   }
   // A merge can leave more in a key than one command may, so a restore has no limit on the size.
   if (const auto restored = RestoredWrite::of(spec, argv))
-    return next_row(*restored->spec, restored->argv, row, context, reply);
+    return row_after_command(*restored->spec, restored->argv, row, context, reply);
   const size_t start = reply.size();
-  std::string next = next_row(spec, argv, row, context, reply);
+  std::string next = row_after_command(spec, argv, row, context, reply);
   if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;
   reply.rollback(start);
   reply.error(too_large_error());

@@ -17,7 +17,7 @@ size_t argument_payload_bytes(Argv argv);
 // The key of a command that merge_refusal() accepts, or its first key if it has several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
 // A write is blind if neither its reply nor the state that it leaves depends on what the key held.
-bool is_blind(const CommandSpec& spec, bool siblings);
+bool is_blind_write(const CommandSpec& spec, bool siblings);
 
 struct KeyContext {
   uint64_t after = 0;  // New timestamps are later than this time, and later than all timestamps of the key.

@@ -19,15 +19,16 @@ KeyRun run_on_rows(const CommandCall& command, std::string_view own, const Other
   return run;
 }
 
-size_t large_bytes(const CommandCall& command, std::string_view own, const OtherRows& others, bool siblings) {
+size_t bytes_to_decode_in_background(const CommandCall& command, std::string_view own, const OtherRows& others,
+                                     bool siblings) {
   size_t bytes = own.size() + argument_payload_bytes(command.argv);
   for (const auto& [source, row] : others) bytes += row.size();
   if (bytes <= kTakenApartOnLoopMax) return 0;
   // GET and SET of a plain string only copy bytes, so they never count as large.
   const bool copies =
-      command.spec->form == CommandForm::kGet || (is_blind(*command.spec, siblings) && command.argv.size() == 3);
-  const auto plain = [](const auto& other) { return is_plain_row(other.second); };
-  return copies && is_plain_row(own) && std::ranges::all_of(others, plain) ? 0 : bytes;
+      command.spec->form == CommandForm::kGet || (is_blind_write(*command.spec, siblings) && command.argv.size() == 3);
+  const auto plain = [](const auto& other) { return is_absent_or_simple_string(other.second); };
+  return copies && is_absent_or_simple_string(own) && std::ranges::all_of(others, plain) ? 0 : bytes;
 }
 
 }  // namespace cairn::server

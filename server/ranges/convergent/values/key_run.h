@@ -25,6 +25,7 @@ struct KeyRun {
 KeyRun run_on_rows(const CommandCall& command, std::string_view own, const OtherRows& others,
                    const KeyContext& context);
 // The bytes that run_on_rows() would decode, or 0 if they are so few that the range loop can do it.
-size_t large_bytes(const CommandCall& command, std::string_view own, const OtherRows& others, bool siblings);
+size_t bytes_to_decode_in_background(const CommandCall& command, std::string_view own, const OtherRows& others,
+                                     bool siblings);
 
 }  // namespace cairn::server

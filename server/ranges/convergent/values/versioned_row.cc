@@ -68,7 +68,7 @@ uint64_t purgeable_from_ms(std::string_view row) {
   return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(newest_time_of(row)));
 }
 
-std::string emptied_row(std::string_view row) {
+std::string row_with_stamps_only(std::string_view row) {
   const auto state = stamps_of(row);
   return state ? encode_row(*state) : std::string(row);
 }
@@ -85,34 +85,35 @@ std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint
   return both.parts == other->parts ? std::string() : encode_row(both);
 }
 
-std::string replaced_row(Stamp stamp, std::string_view text) {
+std::string encode_simple_string_row(Stamp stamp, std::string_view text) {
   std::string row = row_head(ValueType::kString, 0);
   row.reserve(row.size() + 1 + sizeof(Stamp) + text.size());
   Versioned::encode_replaced(row, stamp, text);
   return row;
 }
 
-bool is_replaced_row(std::string_view row, Stamp& stamp, std::string_view& text) {
+bool decode_simple_string_row(std::string_view row, Stamp& stamp, std::string_view& text) {
   return row.size() > 2 && row[1] == static_cast<char>(kVersioned) &&
          Versioned::decode_replaced(row.substr(2), stamp, text);
 }
 
-bool is_plain_row(std::string_view row) {
+bool is_absent_or_simple_string(std::string_view row) {
   Stamp stamp;
   std::string_view text;
-  return row.empty() || is_replaced_row(row, stamp, text);
+  return row.empty() || decode_simple_string_row(row, stamp, text);
 }
 
 bool is_large_merge(std::string_view own, std::string_view other) {
-  return own.size() + other.size() > kTakenApartOnLoopMax && !(is_plain_row(own) && is_plain_row(other)) &&
-         own != other;
+  return own.size() + other.size() > kTakenApartOnLoopMax &&
+         !(is_absent_or_simple_string(own) && is_absent_or_simple_string(other)) && own != other;
 }
 
 MergedRow merge_rows(std::string_view own, std::string_view other) {
   if (own == other) return {};
   Stamp own_stamp, other_stamp;
   std::string_view text;
-  if (is_replaced_row(other, other_stamp, text) && (own.empty() || is_replaced_row(own, own_stamp, text))) {
+  if (decode_simple_string_row(other, other_stamp, text) &&
+      (own.empty() || decode_simple_string_row(own, own_stamp, text))) {
     if (own_stamp >= other_stamp) return {.newest = own_stamp.time};
     return {.changed = true, .row = std::string(other)};
   }

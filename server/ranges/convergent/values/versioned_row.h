@@ -30,15 +30,17 @@ uint64_t dead_since_ms(std::string_view row);
 // The time from which the row may be purged: the key is deleted or expired, and all its timestamps lie in the past, so
 // the purge pushes no logical clock ahead. 0: never.
 uint64_t purgeable_from_ms(std::string_view row);
-std::string emptied_row(std::string_view row);  // Turns the row of a dead key into a deletion of all that it holds.
+std::string row_with_stamps_only(
+    std::string_view row);  // Turns the row of a dead key into a deletion of all that it holds.
 // Returns what a removed replica with the row `own` sends to the current replicas, whose row is `theirs`. Values from
 // before `since_ms` that they lack are left out, because they have deleted those. Empty: there is nothing to send.
 std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint64_t since_ms);
 
 // Encodes the row of a string without expiry whose write has overwritten all earlier values of its key.
-std::string replaced_row(consensus::Stamp stamp, std::string_view text);
-bool is_replaced_row(std::string_view row, consensus::Stamp& stamp, std::string_view& text);
-bool is_plain_row(std::string_view row);  // Whether the row is empty, or is one of replaced_row().
+std::string encode_simple_string_row(consensus::Stamp stamp, std::string_view text);
+bool decode_simple_string_row(std::string_view row, consensus::Stamp& stamp, std::string_view& text);
+bool is_absent_or_simple_string(
+    std::string_view row);  // Whether the row is empty, or is one of encode_simple_string_row().
 
 struct MergedRow {
   bool malformed = false;

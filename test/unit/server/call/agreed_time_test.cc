@@ -22,7 +22,7 @@ struct HeardClocks {
     for (int second = 0; second < seconds; ++second) {
       now += kSecond;
       for (size_t i = 1; i < ahead_ms.size(); ++i)
-        time.heard(NodeId{i}, wall_ms(ahead_ms[i]), wall_ms(ahead_ms[0]), now);
+        time.record_peer_time(NodeId{i}, wall_ms(ahead_ms[i]), wall_ms(ahead_ms[0]), now);
       log += time.tick(members, wall_ms(ahead_ms[0]), now).value_or("");
     }
     return static_cast<int64_t>(time.time_ms(wall_ms(ahead_ms[0]), now) - wall_ms(0));

@@ -20,7 +20,7 @@ struct LeaderOfStaleCopy {
   }
   void offer_first() {
     REQUIRE(step_within(4 * kSecond) == Step::kOffer);
-    copy.offered(facts);
+    copy.on_snapshot_offered(facts);
   }
 
   StaleCopy copy;
@@ -54,7 +54,7 @@ TEST_CASE_METHOD(LeaderOfStaleCopy, "deletions are flushed, compacted and offere
   copy.compacted(facts, true, facts.now);
   facts.bytes = 520;
   REQUIRE(step_within(kSecond) == Step::kOffer);
-  copy.offered(facts);
+  copy.on_snapshot_offered(facts);
   facts.refused_bytes.reset();
   CHECK(step_within(1000 * kSecond) == Step::kWait);
 }

@@ -66,7 +66,7 @@ TEST_CASE("receipts know from where on they are complete") {
   CHECK_FALSE(receipts.complete_for(ticket));
   ticket.unserved_to = 10;
   receipts.add(ticket, "Rx", 1);
-  receipts.applied(LogIndex{11}, 1000, receipts.take_open());
+  receipts.applied(LogIndex{11}, 1000, receipts.take_unproposed());
   receipts.forget_pending();
   REQUIRE(receipts.find(ticket.client) != nullptr);
   CHECK(receipts.find(ticket.client)->reply == "Rx");

@@ -22,7 +22,7 @@ struct Written {
   // The values, with "-" for a deleted row and "*" for a deleted prefix.
   std::string left() {
     storage::WriteBatch effects;
-    own.take(effects, [&](std::string_view from, std::string_view to) { copies.emplace_back(from, to); });
+    own.drain_into(effects, [&](std::string_view from, std::string_view to) { copies.emplace_back(from, to); });
     std::string text;
     storage::BatchReader reader(effects.bytes());
     for (storage::Op op; reader.next(op);) {

@@ -9,7 +9,7 @@ struct ReceiptsOfTwo {
   static constexpr NodeId kOrigin{2};
 
   std::string propose() {
-    std::string bytes = leader.take_open(term);
+    std::string bytes = leader.take_unproposed(term);
     index = index.next();
     leader.proposed(index, bytes);
     return bytes;
@@ -93,7 +93,8 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a former leader learns which of its entries hav
 }
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "writes that change nothing take little memory in a range without entries") {
-  for (uint64_t request = 1; request < 100'000; ++request) leader.add_idle(kOrigin, request, "$-1\r\n", false);
+  for (uint64_t request = 1; request < 100'000; ++request)
+    leader.add_for_noop_write(kOrigin, request, "$-1\r\n", false);
   CHECK(leader.open_bytes() < 70'000);
 }
 

@@ -11,7 +11,7 @@ TEST_CASE("only the keys that were written during a run conflict with it") {
   WrittenKeys written;
   const WrittenKeys::Run first = written.begin_run();
   CHECK_FALSE(written.any_was_written(first));
-  for (int i = 0; i < 100'000; ++i) written.note("visit:" + std::to_string(i));
+  for (int i = 0; i < 100'000; ++i) written.record_write("visit:" + std::to_string(i));
   const WrittenKeys::Run second = written.begin_run();
   CHECK(written.was_written("visit:7", first));
   CHECK_FALSE(written.was_written("visit:7", second));
@@ -24,7 +24,7 @@ TEST_CASE("only the keys that were written during a run conflict with it") {
 TEST_CASE("staged rows conflict with a run that uses their key, and with no listing") {
   WrittenKeys written;
   const WrittenKeys::Run run = written.begin_run();
-  written.note_staged("large");
+  written.record_staged_write("large");
   CHECK(written.was_written("large", run));
   CHECK_FALSE(written.any_was_written(run));
 }
@@ -33,12 +33,12 @@ TEST_CASE("a full table of written keys forgets no conflict") {
   WrittenKeys written(100);
   WrittenKeys::Run run = written.begin_run();
   for (int i = 0; i < 1000; ++i) {  // Short runs that overlap never fill it.
-    written.note("visit:" + std::to_string(i));
+    written.record_write("visit:" + std::to_string(i));
     REQUIRE((written.was_written("visit:" + std::to_string(i), run) && !written.was_written("other", run)));
     if (i % 10 == 0) written.end_run(std::exchange(run, written.begin_run()));
   }
-  written.note("early");
-  for (int i = 0; i < 200; ++i) written.note("late:" + std::to_string(i));
+  written.record_write("early");
+  for (int i = 0; i < 200; ++i) written.record_write("late:" + std::to_string(i));
   CHECK(written.was_written("early", run));
   CHECK_FALSE(written.was_written("early", written.begin_run()));
 }

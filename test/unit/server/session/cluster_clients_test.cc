@@ -24,23 +24,23 @@ TEST_CASE("a library on a host is known for an hour after it asked for the slot 
   CHECK_FALSE(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClientDetector::kTellPause - 1, 0));
   CHECK(clients.asked("10.0.0.9", "ioredis", kStart + ClusterClientDetector::kTellPause, 0));
   const Instant end = kStart + ClusterClientDetector::kTellPause + ClusterClientDetector::kRemembered;
-  CHECK(clients.knows("10.0.0.9", "ioredis", end - 1));
-  CHECK_FALSE(clients.knows("10.0.0.9", "ioredis", end));
-  CHECK_FALSE(clients.knows("10.0.0.8", "ioredis", kStart));
-  CHECK_FALSE(clients.knows("10.0.0.9", "redis-py", kStart));
-  CHECK_FALSE(clients.knows("10.0.0.9", "", kStart));
+  CHECK(clients.recently_requested_slot_map("10.0.0.9", "ioredis", end - 1));
+  CHECK_FALSE(clients.recently_requested_slot_map("10.0.0.9", "ioredis", end));
+  CHECK_FALSE(clients.recently_requested_slot_map("10.0.0.8", "ioredis", kStart));
+  CHECK_FALSE(clients.recently_requested_slot_map("10.0.0.9", "redis-py", kStart));
+  CHECK_FALSE(clients.recently_requested_slot_map("10.0.0.9", "", kStart));
 
   CHECK(clients.asked("10.0.0.9", "ioredis", end, 0));
   CHECK(clients.asked("10.0.0.9", "ioredis", end, 1));  // another map is told at once
-  CHECK(clients.map_of("10.0.0.9", "ioredis") == 1);
+  CHECK(clients.slot_map_version_of("10.0.0.9", "ioredis") == 1);
 }
 
 TEST_CASE("of too many hosts the one that asked longest ago is forgotten") {
   ClusterClientDetector clients;
   for (size_t i = 0; i <= ClusterClientDetector::kMax; ++i) clients.asked(std::to_string(i), "lib", i + 1, 0);
-  CHECK_FALSE(clients.knows("0", "lib", 1));
-  CHECK(clients.knows("1", "lib", 1));
-  CHECK(clients.knows(std::to_string(ClusterClientDetector::kMax), "lib", 1));
+  CHECK_FALSE(clients.recently_requested_slot_map("0", "lib", 1));
+  CHECK(clients.recently_requested_slot_map("1", "lib", 1));
+  CHECK(clients.recently_requested_slot_map(std::to_string(ClusterClientDetector::kMax), "lib", 1));
 }
 
 namespace {

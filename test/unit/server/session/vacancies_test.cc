@@ -204,7 +204,7 @@ TEST_CASE("group 0 fills a vacancy with the settings of default, if the cluster 
   facts.settings = &options;
   const auto fill = [&](uint64_t number) {
     REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
-    return fill_vacancy(number, facts);
+    return plan_keyspace_for_database(number, facts);
   };
   const Result<DirectoryChange> change = fill(15);
   REQUIRE(change);

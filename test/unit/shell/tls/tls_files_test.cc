@@ -77,20 +77,22 @@ TEST_CASE("changed files are taken up, and bad ones leave the old set with one w
   REQUIRE(tls.configure(folder.settings(), true));
   const auto old = tls.context(TlsUse::kClient);
   std::vector<std::string> lines;
-  const auto look = [&] { tls.look([&](LogLevel, std::string_view line) { lines.emplace_back(line); }); };
-  look();
+  const auto reload_changed_files = [&] {
+    tls.reload_changed_files([&](LogLevel, std::string_view line) { lines.emplace_back(line); });
+  };
+  reload_changed_files();
   CHECK((lines.empty() && near_ends(tls.expiries()).empty() && !tls.context(TlsUse::kPeer)));
 
   folder.write({first.cert, next.key, first.ca});
-  look();
-  look();
+  reload_changed_files();
+  reload_changed_files();
   REQUIRE(lines.size() == 1);
   CHECK((lines[0].contains("does not fit") && tls.faults().size() == 1 && tls.context(TlsUse::kClient) == old));
   CHECK_FALSE(tls.configure(folder.settings(PeerTls::kAccept), true));
   CHECK(tls.settings().peer_step == PeerTls::kOff);
 
   folder.write(next);
-  look();
+  reload_changed_files();
   CHECK((tls.faults().empty() && tls.context(TlsUse::kClient) != old));
   CHECK(near_ends(tls.expiries()).size() == 1);
 }

@@ -19,7 +19,8 @@ struct RetainingStore {
 
   std::string back_up(const KeysByDatabase& keys, RetentionNotes notes = {}) {
     now_ms += 300'000;
-    if (!backups.empty()) notes.losses = losses_after(backups.front(), large_loss(last_keys, keys, {9}), now_ms);
+    if (!backups.empty())
+      notes.losses = losses_after(backups.front(), keys_lost_in_mass_deletion(last_keys, keys, {9}), now_ms);
     last_keys = keys;
     backups.insert(backups.begin(), {std::to_string(++serial), now_ms, !notes.skipped_census, notes});
     for (const std::string& id : expired_backups(backups, schedule, restore_sources(catalog, "main")))
@@ -41,10 +42,10 @@ struct RetainingStore {
 }  // namespace
 
 TEST_CASE("a loss is large if a database that is no cache loses more than half of its keys") {
-  CHECK(large_loss({{0, 100}}, {{0, 50}}, {}) == 0);
-  CHECK(large_loss({{0, 100}}, {{0, 49}}, {}) == 51);
-  CHECK(large_loss({{0, 1'000'000}, {3, 10}}, {{0, 1'000'000}}, {}) == 10);
-  CHECK(large_loss({{0, 5}, {3, 10}}, {{0, 5}, {4, 10}}, {3}) == 0);
+  CHECK(keys_lost_in_mass_deletion({{0, 100}}, {{0, 50}}, {}) == 0);
+  CHECK(keys_lost_in_mass_deletion({{0, 100}}, {{0, 49}}, {}) == 51);
+  CHECK(keys_lost_in_mass_deletion({{0, 1'000'000}, {3, 10}}, {{0, 1'000'000}}, {}) == 10);
+  CHECK(keys_lost_in_mass_deletion({{0, 5}, {3, 10}}, {{0, 5}, {4, 10}}, {3}) == 0);
 }
 
 TEST_CASE_METHOD(RetainingStore, "the last backup before a loss stays for seven days after the loss is seen") {
@@ -143,13 +144,13 @@ TEST_CASE("sweeps read a fixed number of manifests for each backup, however many
 
 TEST_CASE("flushes share a backup that begins after them, and it comes before any other job") {
   BackupCatalog catalog;
-  CHECK(catalog.order_before_flush("FLUSHALL", 1) == 0);
+  CHECK(catalog.request_backup_before_flush("FLUSHALL", 1) == 0);
   REQUIRE(catalog.set_schedule("main", {.before_flush = true}, 1).has_value());
   CHECK_FALSE(catalog.set_schedule("far", {.before_flush = true}, 1).has_value());
-  CHECK(catalog.order_before_flush("FLUSHALL", 1) == 1);
-  CHECK(catalog.order_before_flush("FLUSHDB", 2) == 2);
+  CHECK(catalog.request_backup_before_flush("FLUSHALL", 1) == 1);
+  CHECK(catalog.request_backup_before_flush("FLUSHDB", 2) == 2);
   catalog = BackupCatalog::decode(catalog.encode());
-  CHECK(catalog.order_before_flush("FLUSHDB", 3) == 2);
+  CHECK(catalog.request_backup_before_flush("FLUSHDB", 3) == 2);
   catalog.end(std::string("complete"), 4);
   CHECK((catalog.has_ended(1) && !catalog.has_ended(2) && !catalog.queued));
   CHECK(catalog.job->order.before == "FLUSHDB");

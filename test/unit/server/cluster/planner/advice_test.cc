@@ -103,7 +103,7 @@ TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
   facts.given_up = {{2}, {3}};
   REQUIRE(advise(facts).warnings.size() == 1);
   CHECK_THAT(advise(facts).warnings.front().hint, Catch::Contains("`cairnd recover --lost 2,3`"));
-  CHECK_FALSE(cancellation(facts.jobs.front()));
+  CHECK_FALSE(cancellation_request_for(facts.jobs.front()));
 }
 
 TEST_CASE("a restarted node without a majority names both ways out") {

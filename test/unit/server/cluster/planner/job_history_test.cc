@@ -50,10 +50,10 @@ TEST_CASE("job history: a move is done, cancelled by an operator, or given up by
   ObservedRanges c;
   c.order_move(1, c.other, true, "it moves");
   CHECK(c.state("range-1-1") == "running");
-  CHECK(c.history.granted("it moves; with a warning", 0).value().id == "range-1-1");
-  CHECK_FALSE(c.history.granted("it moves", c.history.orders_seen()));
-  c.order_move(1, c.present, true, "it stays" + taken_back_mark("range-1-1"));
-  c.order_move(1, c.other, false, "a node is dead" + taken_back_mark("range-1-2"));
+  CHECK(c.history.find_by_effect("it moves; with a warning", 0).value().id == "range-1-1");
+  CHECK_FALSE(c.history.find_by_effect("it moves", c.history.orders_seen()));
+  c.order_move(1, c.present, true, "it stays" + cancelled_job_suffix("range-1-1"));
+  c.order_move(1, c.other, false, "a node is dead" + cancelled_job_suffix("range-1-2"));
   c.apply({sharding::after_move(c.row(1))});
   CHECK(c.state("range-1-1") == "cancelled");
   CHECK(c.state("range-1-2") == "failed");

@@ -244,7 +244,8 @@ TEST_CASE("in a large cluster a move that has ended waits a moment for the other
     REQUIRE(c.directory.apply(range_row_key({id}), row));
   }
   const auto open_after_end_of = [&](uint64_t id) {
-    c.planner.carried_out({.range = {id}, .node = NodeId{1}, .serial = c.directory.find_range({id})->serial});
+    c.planner.record_order_completion(
+        {.range = {id}, .node = NodeId{1}, .serial = c.directory.find_range({id})->serial});
     (void)c.next();
     return c.directory.with_orders().size();
   };

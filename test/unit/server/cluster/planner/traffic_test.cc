@@ -64,7 +64,7 @@ class SteadyLoad {
     }
     second.mix = {waver(second.load * kind_.write_percent / 100), waver(second.load * kind_.crossing_percent / 100)};
     watch_.sample({{KeyspaceId{}, second}}, now_);
-    cluster_.facts.traffic = watch_.judge({}, false, settings_, now_).traffic;
+    cluster_.facts.traffic = watch_.classify_workload({}, false, settings_, now_).traffic;
   }
 
   const Kind kind_;
@@ -129,7 +129,7 @@ TEST_CASE("the watch judges crossing commands by the last five seconds, and reme
   Instant now = 0;
   const auto after = [&](int seconds, uint64_t load, uint64_t crossing, bool recorded = false) {
     for (; seconds > 0; --seconds) watch.sample({{KeyspaceId{}, {load, {.crossing = crossing}}}}, now += kSecond);
-    return watch.judge({}, recorded, settings, now).traffic;
+    return watch.classify_workload({}, recorded, settings, now).traffic;
   };
   CHECK(!after(10, 1, 1).crosses);
   CHECK(after(1, 1, 1, true).crosses);  // Group 0 knows better than a node that has just started.
@@ -153,7 +153,7 @@ TEST_CASE("load splits nothing for the settle time after crossing commands have 
   const auto run = [&](Duration time, size_t ranges, uint64_t crossing) {
     for (const Instant end = now + time; now < end; now += kSecond)
       watch.sample({{KeyspaceId{}, {1000, {0, crossing}, ranges}}}, now);
-    return watch.judge({}, false, settings, now).traffic.split_is_costly;
+    return watch.classify_workload({}, false, settings, now).traffic.split_is_costly;
   };
   CHECK_FALSE(run(10 * kSecond, has_split ? 1 : 2, 0));
   CHECK(run(5 * kSecond, 2, 500));
@@ -168,7 +168,7 @@ TEST_CASE("a split that was undone is not tried again while commands cross under
   const auto run = [&](Duration time, size_t ranges, uint64_t load, uint64_t crossing) {
     for (const Instant end = now + time; now < end; now += kSecond)
       watch.sample({{KeyspaceId{}, {load, {0, crossing}, ranges}}}, now);
-    return watch.judge({}, false, settings, now).traffic.split_is_costly;
+    return watch.classify_workload({}, false, settings, now).traffic.split_is_costly;
   };
   CHECK_FALSE(run(10 * kSecond, 1, 1000, 10));
   CHECK(run(5 * kSecond, 2, 1500, 500));

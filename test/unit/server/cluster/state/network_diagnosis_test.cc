@@ -27,7 +27,7 @@ struct DiagnosedCluster {
   void run(Duration time) {
     for (const Instant end = now + time; now < end; now += 50 * kMillisecond) {
       diagnosis.update(now, views, first_probation);
-      diagnosis.update_briefing(now, {1}, views.size() == count);
+      diagnosis.track_initial_link_reports(now, {1}, views.size() == count);
     }
   }
   void lose_for_a_moment(uint64_t absent) {

@@ -26,7 +26,7 @@ User user_with(std::string_view rules, User user = {}) {
 std::string denied(std::string_view rules, std::string_view command, const AccessContext& context = AccessContext(0)) {
   const std::vector<std::string_view> argv = words_in(command);
   REQUIRE(look_up(argv).has_arity());
-  const auto denial = authorize(user_with(rules).selectors, look_up(argv), context);
+  const auto denial = find_denial(user_with(rules).selectors, look_up(argv), context);
   return denial ? std::string(denial->reason_name()) + " " + denial->object : "";
 }
 
@@ -153,7 +153,7 @@ TEST_CASE("an absent index is unknown to who may run the command") {
   };
   const std::vector<std::string_view> argv = words_in("FT.INFO i");
   const auto reply = [&](std::string_view rules) {
-    const auto denial = authorize(user_with(rules).selectors, look_up(argv), NoIndexes());
+    const auto denial = find_denial(user_with(rules).selectors, look_up(argv), NoIndexes());
     return denial ? denial->reply() : "";
   };
   CHECK(reply("+@all ~a:*") == "Unknown index name");

@@ -143,7 +143,7 @@ TEST_CASE("each policy ranks first the key that it would lose most easily") {
   CHECK(eviction_rank(kVolatileTtl, {}, 1000, 0) > eviction_rank(kVolatileTtl, {}, 1001, 9));
   std::vector<Victim> sample;
   for (uint64_t rank = 0; rank < 17; ++rank) sample.push_back({rank * 5 % 17, {}, {}});
-  keep_worst(sample);
+  keep_best_victims(sample);
   REQUIRE(sample.size() == 5);
   CHECK((sample.front().rank == 12 && sample.back().rank == 16));
 }
@@ -161,7 +161,7 @@ TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
         keys.push_back({numbered_hash(next) % 1000 + (next < good_keys ? 1 : 5000), {1}, {}});
       const uint64_t passed = keys.size();
       next %= kKeys;
-      walk.take_page(std::move(keys), passed, next == 0 ? "" : "more");
+      walk.add_page_to_sample(std::move(keys), passed, next == 0 ? "" : "more");
     } else if (!walk.is_surveyed()) {
       walk.survey_sample();
     } else {

@@ -168,7 +168,7 @@ TEST_CASE("a compound keyspace needs its level and one leader", "[compound]") {
   const auto create_at = [&](uint32_t level) {
     const ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 1, .level = level};
     REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
-    return grant_keyspace({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, facts);
+    return plan_keyspace_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, facts);
   };
   const Result<DirectoryChange> change = create_at(kCompoundShardingLevel),
                                 early = create_at(kCompoundShardingLevel - 1);

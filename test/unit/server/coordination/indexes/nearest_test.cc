@@ -74,7 +74,7 @@ TEST_CASE("packed vectors keep within the memory budget, and give way") {
   std::vector<std::string> packed;
   for (int n = 0; n < 3000; ++n) {
     const std::string position = std::to_string(random.next());
-    if (vectors.wants(position, 0)) vectors.pack(packed.emplace_back(position), one);
+    if (vectors.should_pack(position, 0)) vectors.pack(packed.emplace_back(position), one);
   }
   const auto used = [&] { return budget->used(MemoryConsumer::kKeyCaches); };
   CHECK((packed.size() > 700 && used() > packed.size() * 1024 && used() < (1U << 20) + (32U << 10)));
@@ -86,7 +86,7 @@ TEST_CASE("packed vectors keep within the memory budget, and give way") {
   CHECK((!vectors.is_known_as_indexed(packed[0], 5) && !vectors.is_known_as_indexed(packed[1], 4)));
   CHECK(vectors.is_known_as_indexed(packed[1], 5));
   vectors.note_write(packed[1], 5);
-  CHECK((!vectors.wants(packed[0], 4) && vectors.wants(packed[0], 5)));
+  CHECK((!vectors.should_pack(packed[0], 4) && vectors.should_pack(packed[0], 5)));
   for (const std::string& position : packed) vectors.pack(position, {});
   CHECK(used() < 1024);
 
@@ -100,7 +100,7 @@ TEST_CASE("packed vectors keep within the memory budget, and give way") {
 TEST_CASE("a cluster below kIndexOptionsLevel stores an index without its inert options") {
   const auto fitted = [](std::string_view words, uint32_t level) -> int {
     search::Definition index = search::parse_definition(search::split_at(words, ' ')).value();
-    return fit_to_level(index, level) ? index.encode()[0] : 0;
+    return drop_options_above_level(index, level) ? index.encode()[0] : 0;
   };
   constexpr std::string_view kInert = "FT.CREATE i SCORE 1 SCHEMA w TEXT NOSTEM";
   constexpr std::string_view kSeveral = "FT.CREATE i ON JSON SCHEMA $[?(@.*==1)].t TAG";

@@ -190,10 +190,10 @@ TEST_CASE("long turns of the loop and large writes do not count against a disk")
       gauge.began(now, bytes);
       for (int look = 0; look < looks; ++look) {
         now += between_looks;
-        if (!held_the_loop) gauge.look(now);
+        if (!held_the_loop) gauge.sample_write_lateness(now);
       }
       gauge.ended(now, held_the_loop);
-      if (held_the_loop) gauge.look(now);
+      if (held_the_loop) gauge.sample_write_lateness(now);
     }
     return gauge.pace();
   };

@@ -150,7 +150,8 @@ TEST_CASE("a mistyped name is corrected until the directory has served in its co
   d.h.run_for(kSecond);
   const std::string drill = d.by_name["x3"]->node->identity().cluster;
   d.stop("x3");
-  CHECK(restore_copy(d.h.fs, "copy-three", "next").value().identity.cluster == copy_cluster_id(drill, "next"));
+  CHECK(restore_copy(d.h.fs, "copy-three", "next").value().identity.cluster ==
+        derive_restored_cluster_id(drill, "next"));
 }
 
 TEST_CASE("a copy that was not restored stops while its original runs, and changes nothing there") {

@@ -45,7 +45,7 @@ struct KeyReplicas {
   void purge(uint64_t reached) {
     const uint64_t from_ms = purgeable_from_ms(rows[0]);
     if (from_ms == 0 || from_ms > now_ms || rows[1] != rows[0] || rows[2] != rows[0]) return;
-    const std::string deletion = emptied_row(rows[0]);
+    const std::string deletion = row_with_stamps_only(rows[0]);
     purged = std::max(purged, decode_row(deletion).value_or(consensus::Versioned()).newest());
     for (size_t i = 0; i < rows.size(); ++i)
       rows.at(i) = (reached >> i & 1) != 0 ? std::string() : merged_row(rows.at(i), deletion);

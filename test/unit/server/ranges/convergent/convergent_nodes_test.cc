@@ -111,7 +111,8 @@ struct LargeKeyNodes : ConvergentNodes {
 TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of its commands") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
                     [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door = c.nodes[0]->data_plane().convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  const size_t door =
+      c.nodes[0]->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
   HarnessNode& client = *c.nodes[door].running;
   REQUIRE(c.ask(c.nodes[door], {"SET", "k", "0"}) == "+OK\r\n");
   c.cut_off(c.nodes[1 - door]);
@@ -132,7 +133,8 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
 TEST_CASE("the writes of a connection that is gone do not leave a site that has lost its quorum") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
                     [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door = c.nodes[0]->data_plane().convergent().origin(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
+  const size_t door =
+      c.nodes[0]->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
   server::Session& session = *c.nodes[door].running->session;
   c.cut_off(c.nodes[1 - door]);
   session.on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) + request({"SET", "k", "2"}));

@@ -122,12 +122,12 @@ TEST_CASE("a command whose gaps do not fit its words lacks its texts") {
   ReceivedScriptTexts texts;
   texts.add({2}, {true, sha, text});
   const auto words = std::to_array<std::string_view>({"name", "", "ab"});
-  const auto filled = texts.fill({2}, words, std::array{Gap{1, 0, sha}, Gap{2, 1, sha}});
+  const auto filled = texts.restore_script_texts({2}, words, std::array{Gap{1, 0, sha}, Gap{2, 1, sha}});
   REQUIRE(filled);
   CHECK((filled->argv()[1] == text && filled->argv()[2] == "a" + text + "b"));
   for (const Gap& gap : {Gap{3, 0, sha}, Gap{2, 3, sha}, Gap{1, 0, "another"}})
-    CHECK_FALSE(texts.fill({2}, words, std::array{gap}));
-  CHECK_FALSE(texts.fill({3}, words, std::array{Gap{1, 0, sha}}));
+    CHECK_FALSE(texts.restore_script_texts({2}, words, std::array{gap}));
+  CHECK_FALSE(texts.restore_script_texts({3}, words, std::array{Gap{1, 0, sha}}));
   texts.forget({2});
   CHECK(texts.bytes() == 0);
 }
