@@ -119,10 +119,12 @@ ReplyDelivery CommandRunner::execute(const CommandCall& call, RespWriter& reply)
   const bool runs_long = background_.is_too_large_for_loop(call);
   // 5. A command waits for the locks of a transaction across ranges, a consistent snapshot or a long script.
   const bool locked = participant_.holds_back(call, nullptr);
-  // 6. A command waits behind any waiting command that shares a key with it.
+  // 6. A command waits behind any waiting command that shares a key with it. If the queues are full, a command
+  // that has to wait for any of the reasons 2 to 6 gets BUSY instead.
   if (log_full || throttled || runs_long || locked || queues_.conflicts(call))
     return defer(call, reply, {.log_full = log_full, .throttled = throttled, .runs_long = runs_long, .locked = locked});
-  // 7. The command runs. conclude() holds the reply until the commit, or queues the command if it lacks rows or memory.
+  // 7. The command runs, unless evaluate_at() in commands/databases.cc refuses it for `maxmemory` or an import.
+  // conclude() holds the reply until the commit, or queues the command if it lacks rows or memory.
   const ReplyDelivery delivery = evaluate(call, reply, nullptr);
   if (delivery == ReplyDelivery::kDeferred)
     leadership_.blocking().serve(*this);  // A write may have woken blocked clients.

@@ -91,7 +91,8 @@ class Omission {
   // These commands overwrite a key of any type with a string.
   bool sets_any_type() const { return spec_.name == "SET" || spec_.name == "MSETEX"; }
 
-  // The source would have refused a command for hashes on an array. So the array has gone with its last element.
+  // A key may have been left out for its type, such as a Redis array. If the source now runs a command of another type
+  // on it, the old value must be gone, so the key is imported again.
   void forget_vanished_foreign_keys() {
     constexpr uint64_t kOfAnyOrModuleType = kAclKeyspace | kAclScripting | kAclTimeSeries | kAclJson;
     if ((spec_.categories & kOfAnyOrModuleType) != 0 || reads_by_pattern(spec_)) return;
