@@ -28,6 +28,8 @@ class SessionHub;
 // The reply of a command that would have had to wait although its client has closed its side of the connection.
 inline constexpr std::string_view kClientClosed =
     "ERR the client closed the connection before the command could run; the command was not applied";
+// Follows kClientClosed for a blocking XREADGROUP, which creates its consumer before it waits, as in Redis.
+inline constexpr std::string_view kConsumerMayExist = ", but its consumer may have been created";
 
 // Where a reply that comes later belongs.
 struct ReplySlot {

@@ -34,7 +34,10 @@ void BlockedCommand::finish_without_element() {
   std::string text;
   RespWriter reply(text, call_.proto);
   if (end_ == Unblock::kError) reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
-  if (end_ == Unblock::kClosed) reply.error(kClientClosed);
+  if (end_ == Unblock::kClosed) {
+    const bool has_consumer = call_.spec != nullptr && call_.spec->name == "XREADGROUP";
+    reply.error(std::string(kClientClosed).append(has_consumer ? kConsumerMayExist : ""));
+  }
   if (text.empty()) reply.null_array();
   finish(text);
 }

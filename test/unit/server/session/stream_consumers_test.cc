@@ -24,6 +24,18 @@ TEST_CASE("blocking polls keep their consumer listed, with few log entries") {
   }
 }
 
+TEST_CASE("a blocked consumer that closes its connection is told that it may still be listed") {
+  test::NodeCluster c;
+  Session &client = c.client(*c.nodes[0]), &consumer = c.client(*c.nodes[1]);
+  c.ask(client, {"XGROUP", "CREATE", "a", "g", "0", "MKSTREAM"});
+  REQUIRE(c.ask(consumer, {"XREADGROUP", "GROUP", "g", "worker", "BLOCK", "0", "STREAMS", "a", ">"}, kSecond).empty());
+  consumer.on_client_end();
+  c.h.run_for(kSecond);
+  CHECK_THAT(consumer.output().take(), Catch::EndsWith("its consumer may have been created\r\n"));
+  CHECK(consumer.wants_close());
+  CHECK(c.ask(client, {"XINFO", "CONSUMERS", "a", "g"}).contains("worker"));
+}
+
 TEST_CASE("a blocked CLAIM is served when an entry becomes idle, even behind a consumer that does not claim") {
   const bool across_ranges = GENERATE(false, true);
   const std::string pending = GENERATE("1", "5000");  // So many are examined in the background.
