@@ -98,7 +98,7 @@ void MemoryBudget::admit_waiting() {
     waiting_.pop_front();
     start_admitted(std::move(next));
   }
-  if (!turns_.empty()) admit_turns();
+  if (!turns_.empty()) start_waiting_commands();
 }
 
 void MemoryBudget::start_admitted(Waiting work) {
@@ -123,7 +123,7 @@ uint64_t MemoryBudget::available_now() const {
   return std::min(left(), most - std::min(most, turns_and_replies()));
 }
 
-bool MemoryBudget::is_only_active_turn(const MemoryReservation& turn) const {
+bool MemoryBudget::is_only_command_holding_memory(const MemoryReservation& turn) const {
   return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= guaranteed_bytes();
 }
 
@@ -132,25 +132,25 @@ bool MemoryBudget::fits_with_others(const MemoryReservation& turn, uint64_t byte
   return turns_and_replies() + more <= guaranteed_bytes() || more <= available_now();
 }
 
-void MemoryBudget::resize_turn(MemoryReservation& turn, uint64_t bytes) {
+void MemoryBudget::resize_command_reservation(MemoryReservation& turn, uint64_t bytes) {
   turn_bytes_ += bytes - turn.bytes();
   reserve(turn, MemoryConsumer::kCommands, bytes);
   turn.is_turn_ = true;
 }
 
-MemoryBudget::Growth MemoryBudget::grow_turn(MemoryReservation& turn, uint64_t bytes) {
+MemoryBudget::Growth MemoryBudget::grow_command_reservation(MemoryReservation& turn, uint64_t bytes) {
   if (bytes <= turn.bytes()) return Growth::kGranted;
   const bool overtakes = turn.bytes() == 0 && has_waiting_turns();
   if (overtakes && bytes > total_ / 64) return Growth::kMustWait;
   if (!fits_with_others(turn, bytes)) {
-    if (overtakes || !is_only_active_turn(turn)) return Growth::kMustWait;
+    if (overtakes || !is_only_command_holding_memory(turn)) return Growth::kMustWait;
     if (bytes > lone_turn_bytes_ && bytes - turn.bytes() > left()) return Growth::kTooLarge;
   }
-  resize_turn(turn, bytes);
+  resize_command_reservation(turn, bytes);
   return Growth::kGranted;
 }
 
-void MemoryBudget::await_turn(uint64_t bytes, Start start) {
+void MemoryBudget::queue_for_command_memory(uint64_t bytes, Start start) {
   CAIRN_ASSERT(bytes > 0);
   ++account(MemoryConsumer::kCommands).waits;
   turns_.push_back({MemoryConsumer::kCommands, bytes, std::move(start)});
@@ -158,13 +158,13 @@ void MemoryBudget::await_turn(uint64_t bytes, Start start) {
 }
 
 // Visits each waiting command at most once, so that a command that queues itself again cannot cause an endless loop.
-void MemoryBudget::admit_turns() {
+void MemoryBudget::start_waiting_commands() {
   for (size_t waited = turns_.size(); waited > 0 && !turns_.empty(); --waited) {
     MemoryReservation turn;
     const uint64_t bytes = turns_.front().bytes;
     const bool fits = fits_with_others(turn, bytes);
-    if (!fits && !is_only_active_turn(turn)) return;
-    resize_turn(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
+    if (!fits && !is_only_command_holding_memory(turn)) return;
+    resize_command_reservation(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
     Start start = std::move(turns_.front().start);
     turns_.pop_front();
     waiting_turns_ = turns_.size();
@@ -173,7 +173,7 @@ void MemoryBudget::admit_turns() {
   }
 }
 
-void MemoryBudget::fail_stalled_turns(Instant now) {
+void MemoryBudget::resolve_stalled_memory_waits(Instant now) {
   if (std::exchange(turns_moved_, false) || turns_.empty()) turns_moved_at_ = now;
   // The head of the queue may be a huge command that needs all others to finish. After a second without progress,
   // smaller commands that fit may overtake it, so that they do not time out with it.
@@ -183,7 +183,7 @@ void MemoryBudget::fail_stalled_turns(Instant now) {
   for (Waiting& next : std::exchange(turns_, {})) {
     MemoryReservation turn;
     if (fits_with_others(turn, next.bytes)) {
-      resize_turn(turn, next.bytes);
+      resize_command_reservation(turn, next.bytes);
       passing.emplace_back(std::move(next.start), std::move(turn));
     } else {
       turns_.push_back(std::move(next));

@@ -53,7 +53,8 @@ class MemoryReservation {
   std::shared_ptr<MemoryBudget> budget_;
   MemoryConsumer consumer_ = MemoryConsumer::kOther;
   bool admitted_ = false;  // True if MemoryBudget::admit() created this reservation.
-  bool is_turn_ = false;   // True if this is the working memory of a command. See MemoryBudget::grow_turn().
+  bool is_turn_ =
+      false;  // True if this is the working memory of a command. See MemoryBudget::grow_command_reservation().
   uint64_t bytes_ = 0;
 };
 
@@ -63,8 +64,8 @@ class MemoryReservation {
 // The block cache gets what the others leave, and gives it back when they need it. So it never counts against them.
 //
 // Invariant: each consumer may always reserve an eighth of the budget, so that no other consumer can starve it.
-// Invariant: the bytes of all turns (see grow_turn()) are a part of what MemoryConsumer::kCommands has reserved.
-// Ownership: shared. Thread safety: any thread, unless a function says otherwise.
+// Invariant: the bytes of all turns (see grow_command_reservation()) are a part of what MemoryConsumer::kCommands has
+// reserved. Ownership: shared. Thread safety: any thread, unless a function says otherwise.
 class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
  public:
   static constexpr uint64_t kUnlimited = uint64_t{1} << 62;
@@ -123,15 +124,15 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   // other turn exists and those replies take at most an eighth of the budget.
   enum class Growth : uint8_t {
     kGranted,
-    kMustWait,  // The command must discard its partial result, call await_turn(), and run again.
+    kMustWait,  // The command must discard its partial result, call queue_for_command_memory(), and run again.
     kTooLarge,  // No other command holds memory, so waiting would not help.
   };
-  Growth grow_turn(MemoryReservation& turn, uint64_t bytes);
+  Growth grow_command_reservation(MemoryReservation& turn, uint64_t bytes);
   // Queues a command that waits for working memory. A later admit_waiting() calls `start`, in FIFO order, with a
   // reservation of about `bytes`. An empty reservation means that the wait timed out, and the command must fail with
   // refuse(). Call this only on the event loop.
-  void await_turn(uint64_t bytes, Start start);
-  void fail_stalled_turns(Instant now);
+  void queue_for_command_memory(uint64_t bytes, Start start);
+  void resolve_stalled_memory_waits(Instant now);
   bool has_waiting_turns() const { return waiting_turns_ > 0; }
   // Reserves memory for a reply that arrives from another node. Returns false if it does not fit and other replies
   // already hold an eighth of the budget.
@@ -162,10 +163,10 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
       const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
   uint64_t available_now() const;
   uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
-  bool is_only_active_turn(const MemoryReservation& turn) const;
+  bool is_only_command_holding_memory(const MemoryReservation& turn) const;
   bool fits_with_others(const MemoryReservation& turn, uint64_t bytes) const;
-  void resize_turn(MemoryReservation& turn, uint64_t bytes);
-  void admit_turns();
+  void resize_command_reservation(MemoryReservation& turn, uint64_t bytes);
+  void start_waiting_commands();
 
   const uint64_t total_, lone_turn_bytes_;
   const bool cache_yields_;
@@ -177,7 +178,7 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   // The limit for working memory plus unread replies, until the resident set size is measured again.
   std::atomic<uint64_t> turns_and_replies_max_ = kUnlimited;
   std::deque<Waiting> turns_;
-  bool turns_moved_ = false;  // A waiting command was granted memory since the last fail_stalled_turns().
+  bool turns_moved_ = false;  // A waiting command was granted memory since the last resolve_stalled_memory_waits().
   Instant turns_moved_at_ = 0;
 };
 

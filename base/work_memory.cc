@@ -6,7 +6,7 @@ namespace cairn {
 bool WorkMemory::grow() {
   const uint64_t bytes = needed();
   if (bytes <= turn_.bytes()) return true;
-  growth_ = budget_.grow_turn(turn_, bytes + kUncountedBytes);
+  growth_ = budget_.grow_command_reservation(turn_, bytes + kUncountedBytes);
   wanted_ = bytes + bytes / 2;  // Growing by half keeps the number of retries small.
   return !lacks();
 }

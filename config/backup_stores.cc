@@ -7,7 +7,7 @@
 namespace cairn::config {
 namespace {
 
-bool has_only(std::string_view text, std::string_view marks) {
+bool has_only_alphanumerics_or(std::string_view text, std::string_view marks) {
   const auto allowed = [&](unsigned char c) { return std::isalnum(c) != 0 || marks.contains(static_cast<char>(c)); };
   return !text.empty() && std::ranges::all_of(text, allowed);
 }
@@ -17,8 +17,8 @@ bool is_bucket_url(std::string_view url) {
   if (!url.starts_with("http://") && !url.starts_with("https://")) return false;
   url.remove_prefix(url.find("//") + 2);
   const size_t slash = url.find('/');
-  return slash != std::string_view::npos && has_only(url.substr(0, slash), ".-:[]") &&
-         has_only(url.substr(slash), "/._-") && !url.contains("//") && !url.contains("/.");
+  return slash != std::string_view::npos && has_only_alphanumerics_or(url.substr(0, slash), ".-:[]") &&
+         has_only_alphanumerics_or(url.substr(slash), "/._-") && !url.contains("//") && !url.contains("/.");
 }
 
 }  // namespace
@@ -30,7 +30,7 @@ Result<std::vector<NamedStore>> parse_stores(std::string_view text) {
     const size_t equals = item.find('=');
     NamedStore store{item.substr(0, equals), equals == std::string::npos ? "" : item.substr(equals + 1)};
     while (store.place.ends_with('/')) store.place.pop_back();
-    if (!has_only(store.name, "_-") || store.name.size() > kNameBytesMax ||
+    if (!has_only_alphanumerics_or(store.name, "_-") || store.name.size() > kNameBytesMax ||
         !(store.is_directory() || is_bucket_url(store.place))) {
       return Error{ErrorCode::kInvalidArgument,
                    "store " + std::to_string(stores.size() + 1) +

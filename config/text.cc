@@ -62,8 +62,8 @@ std::string from_utf16(std::string bytes) {
 }
 
 bool is_control(uint32_t code) { return code < 0x20 || (code >= 0x7F && code < 0xA0); }
-bool ends_line(uint32_t code) { return code == 0x2028 || code == 0x2029; }
-bool is_blank(uint32_t code) {
+bool is_unicode_line_separator(uint32_t code) { return code == 0x2028 || code == 0x2029; }
+bool is_non_ascii_space(uint32_t code) {
   return code == 0xA0 || code == 0x1680 || (code >= 0x2000 && code <= 0x200A) || code == 0x202F || code == 0x205F ||
          code == 0x3000;
 }
@@ -73,7 +73,7 @@ bool is_invisible(uint32_t code) {
          code == 0x200F || (code >= 0x2028 && code <= 0x202E) || (code >= 0x2060 && code <= 0x2069) || code == 0xFEFF;
 }
 
-std::string code_name(uint32_t code) {
+std::string code_point_text(uint32_t code) {
   char text[16];
   std::snprintf(text, sizeof text, "U+%04X", code);
   return text;
@@ -91,7 +91,7 @@ std::string visible(std::string_view text) {
     } else if (next.code == kInvalid || is_control(next.code)) {
       const uint32_t shown = next.code == kInvalid ? static_cast<uint8_t>(text[0]) : next.code;
       std::snprintf(escaped, sizeof escaped, "\\x%02x", shown);
-    } else if (ends_line(next.code)) {
+    } else if (is_unicode_line_separator(next.code)) {
       std::snprintf(escaped, sizeof escaped, "\\u%04x", next.code);
     }
     out += *escaped != '\0' ? std::string_view(escaped) : text.substr(0, next.bytes);
@@ -141,9 +141,9 @@ std::string describe_unusual_whitespace(std::string_view text, std::string_view&
     const Character next = first_utf8_character(text.substr(at));
     bytes = text.substr(at, next.bytes);
     if (next.code == 0xA0) return "a no-break space (U+00A0)";
-    if (is_blank(next.code)) return "an unusual space (" + code_name(next.code) + ")";
+    if (is_non_ascii_space(next.code)) return "an unusual space (" + code_point_text(next.code) + ")";
     if (next.code != kInvalid && is_invisible(next.code))
-      return "an invisible character (" + code_name(next.code) + ")";
+      return "an invisible character (" + code_point_text(next.code) + ")";
     at += next.bytes;
   }
   return "";

@@ -33,7 +33,8 @@ std::string term_text(Protocol protocol, Term term) {
 }
 
 // Expands one {placeholder} of an event's text. For example, "first key" gives the number `first` with the noun "key".
-std::string value_text(std::string_view name, const ProtocolEvent& event, Protocol protocol, uint64_t count) {
+std::string expand_event_placeholder(std::string_view name, const ProtocolEvent& event, Protocol protocol,
+                                     uint64_t count) {
   if (name == "node") return "node " + std::to_string(event.node.value);
   if (name == "term") return term_text(protocol, event.term);
   if (name == "index")
@@ -207,7 +208,7 @@ std::string text_of(const ProtocolEvent& event, Protocol protocol, uint64_t coun
   for (size_t open = rest.find('{'); open != std::string_view::npos; open = rest.find('{')) {
     const size_t close = rest.find('}');
     text += rest.substr(0, open);
-    text += value_text(rest.substr(open + 1, close - open - 1), event, protocol, count);
+    text += expand_event_placeholder(rest.substr(open + 1, close - open - 1), event, protocol, count);
     rest.remove_prefix(close + 1);
   }
   return text += rest;

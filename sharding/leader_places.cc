@@ -93,7 +93,8 @@ bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<
   std::optional<std::tuple<ptrdiff_t, Crowding, uint64_t, uint64_t>> best_rank;
   for (PlanDraft::Node& to : draft.nodes) {
     if (!place.has(*to.is) || !to.takes() || !is_fit_to_lead(to) || !draft.may_move(to)) continue;
-    if (!to.keeps_room(kRoomToRelieve) || !to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
+    if (!to.keeps_disk_percent_free(kRoomToRelieve) || !to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes))
+      continue;
     if (!place.is_named() && !is_within_fair_shares(draft, to.bytes + range.is->bytes, kSharesToDraw)) continue;
     for (const NodeId id : range.replicas) {
       PlanDraft::Node& from = draft.node(id);
@@ -147,7 +148,7 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
   return choice;
 }
 
-bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node) {
+bool may_lead_split_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node) {
   if (should_shed_leadership(draft, *range.is, *node.is)) return false;
   for (const LeaderPlace& place : preferred_leader_places(draft, *range.is)) {
     if (!leader_candidates_in(draft, range, place).empty()) return place.has(*node.is);
@@ -155,22 +156,22 @@ bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDr
   return true;
 }
 
-bool strands_leader(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
-                    const PlanDraft::Node& to) {
+bool move_empties_leader_location(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
+                                  const PlanDraft::Node& to) {
   return std::ranges::any_of(preferred_leader_places(draft, *range.is), [&](const LeaderPlace& place) {
     return (place.is_named() || is_within_fair_shares(draft, from.bytes, kSharesToKeep)) &&
            moves_last_replica_from_place(draft, range, place, from, to);
   });
 }
 
-bool have_clients_apart(const RangeCondition& a, const RangeCondition& b) {
+bool client_locations_differ(const RangeCondition& a, const RangeCondition& b) {
   return (a.clients_node.value != 0 && b.clients_node.value != 0 && a.clients_node != b.clients_node) ||
          (!a.clients_zone.empty() && !b.clients_zone.empty() && a.clients_zone != b.clients_zone);
 }
 
 // Every zone in leader_zones gets a replica in advance, because replicas cannot move once the first zone has failed. A
 // replica moves towards clients only if leadership would follow.
-void plan_copies_for_leaders(PlanDraft& draft) {
+void plan_moves_to_leader_locations(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.free()) continue;
     const LeaderPlaces places = preferred_leader_places(draft, *range.is);

@@ -30,13 +30,13 @@ struct LeaderChoice {
 LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range);
 
 // Whether the node, given a replica, could lead one half of the range after a split.
-bool may_lead_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node);
+bool may_lead_split_half(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& node);
 
 // Whether a move of the copy on `from` to `to` would take the last copy from a place where the leader is wanted.
-bool strands_leader(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
-                    const PlanDraft::Node& to);
+bool move_empties_leader_location(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from,
+                                  const PlanDraft::Node& to);
 
 // Whether the clients of two ranges are in different places, so that one leader could not be near both.
-bool have_clients_apart(const RangeCondition& a, const RangeCondition& b);
+bool client_locations_differ(const RangeCondition& a, const RangeCondition& b);
 
 }  // namespace cairn::sharding

@@ -38,7 +38,7 @@ struct PlanDraft {
     bool stays() const { return is->role == NodeCondition::Role::kUp || is->role == NodeCondition::Role::kDrained; }
     bool takes() const { return is->role == NodeCondition::Role::kUp && is->takes_replicas; }
     // Whether `percent` of the node's disk stays free after it receives `more_bytes`.
-    bool keeps_room(uint64_t percent, uint64_t more_bytes = 0) const;
+    bool keeps_disk_percent_free(uint64_t percent, uint64_t more_bytes = 0) const;
   };
 
   PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings);
@@ -65,11 +65,11 @@ struct PlanDraft {
 
 // The planning phases, in the order in which they run.
 void plan_repairs(PlanDraft& draft);
-void plan_room(PlanDraft& draft);
+void plan_moves_off_full_disks(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);
-void plan_machines(PlanDraft& draft);
+void plan_spread_over_machines(PlanDraft& draft);
 void plan_shapes(PlanDraft& draft);
-void plan_copies_for_leaders(PlanDraft& draft);
+void plan_moves_to_leader_locations(PlanDraft& draft);
 void plan_weights(PlanDraft& draft);
 void plan_ring(PlanDraft& draft);
 void plan_leaders(PlanDraft& draft);

@@ -20,9 +20,9 @@ PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& rang
   PlanDraft::Node* best = nullptr;
   std::tuple<Crowding, bool, uint64_t> best_rank;
   for (PlanDraft::Node& node : draft.nodes) {
-    if (!node.takes() || range.on(node.is->id) || !node.keeps_room(0, range.is->bytes)) continue;
-    const std::tuple rank(draft.crowding(range, node, from), !node.keeps_room(kRoomAfterMove, range.is->bytes),
-                          node.weight);
+    if (!node.takes() || range.on(node.is->id) || !node.keeps_disk_percent_free(0, range.is->bytes)) continue;
+    const std::tuple rank(draft.crowding(range, node, from),
+                          !node.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes), node.weight);
     if (best != nullptr && rank >= best_rank) continue;
     best = &node;
     best_rank = rank;
@@ -63,7 +63,7 @@ bool may_repair(const PlanDraft& draft, const PlanDraft::Range& range) {
   return range.is->led && (!range.busy || (range.is->moving_to == range.is->replicas && !ordered()));
 }
 
-void repair(PlanDraft& draft, PlanDraft::Range& range, Role role) {
+void replace_dead_or_leaving_replica(PlanDraft& draft, PlanDraft::Range& range, Role role) {
   const auto lost = std::ranges::find(range.replicas, role, [&](NodeId id) { return draft.node(id).is->role; });
   if (lost == range.replicas.end()) return;
   PlanDraft::Node& from = draft.node(*lost);
@@ -116,7 +116,8 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
   for (PlanDraft::Node* from : sharing) {
     const Crowding before = draft.crowding(range, *from, from);
     PlanDraft::Node* to = best_destination_unless_busy(draft, range, from);
-    if (to == nullptr || draft.crowding(range, *to, from) >= before || !to->keeps_room(kRoomAfterMove, range.is->bytes))
+    if (to == nullptr || draft.crowding(range, *to, from) >= before ||
+        !to->keeps_disk_percent_free(kRoomAfterMove, range.is->bytes))
       continue;
     draft.move(
         range, from, to,
@@ -128,7 +129,7 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
 
 bool PlanDraft::Range::on(NodeId node) const { return std::ranges::find(replicas, node) != replicas.end(); }
 
-bool PlanDraft::Node::keeps_room(uint64_t percent, uint64_t more_bytes) const {
+bool PlanDraft::Node::keeps_disk_percent_free(uint64_t percent, uint64_t more_bytes) const {
   if (is->disk_bytes == 0) return true;
   // Outgoing replicas free their space only when they are gone, so a move to this node cannot count on it.
   const int64_t change = more_bytes == 0 ? incoming_bytes : std::max<int64_t>(incoming_bytes, 0);
@@ -205,28 +206,30 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
 // In order of urgency: replicas on dead nodes, missing replicas, and then replicas on leaving nodes.
 void plan_repairs(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!cancel_stuck_move(draft, range) && may_repair(draft, range)) repair(draft, range, Role::kDead);
+    if (!cancel_stuck_move(draft, range) && may_repair(draft, range))
+      replace_dead_or_leaving_replica(draft, range, Role::kDead);
   }
   for (PlanDraft::Range& range : draft.ranges) {
     if (!range.busy && range.is->led) plan_replica_count_change(draft, range);
   }
   for (PlanDraft::Range& range : draft.ranges) {
-    if (may_repair(draft, range)) repair(draft, range, Role::kLeaving);
+    if (may_repair(draft, range)) replace_dead_or_leaving_replica(draft, range, Role::kLeaving);
   }
 }
 
 // The largest ranges go first, each to the node that is least crowded and then has the least of the keyspace.
-void plan_room(PlanDraft& draft) {
+void plan_moves_off_full_disks(PlanDraft& draft) {
   for (PlanDraft::Node& from : draft.nodes) {
-    if (!from.stays() || from.keeps_room(kRoomToGiveAway)) continue;
+    if (!from.stays() || from.keeps_disk_percent_free(kRoomToGiveAway)) continue;
     std::vector<PlanDraft::Range*> ranges = from.ranges;
     std::ranges::stable_sort(ranges, std::ranges::greater(), [](const auto* range) { return range->is->bytes; });
     for (PlanDraft::Range* range : ranges) {
-      if (!draft.may_move(from) || from.keeps_room(kRoomToGiveAway) || range->is->bytes == 0) break;
+      if (!draft.may_move(from) || from.keeps_disk_percent_free(kRoomToGiveAway) || range->is->bytes == 0) break;
       // A copy on a full disk lags, so its range need not be healthy.
       if (range->busy || !range->is->led || range->is->pinned) continue;
       PlanDraft::Node* to = best_destination_unless_busy(draft, *range, &from);
-      if (to == nullptr || !to->keeps_room(kRoomToRelieve) || !to->keeps_room(kRoomAfterMove, range->is->bytes) ||
+      if (to == nullptr || !to->keeps_disk_percent_free(kRoomToRelieve) ||
+          !to->keeps_disk_percent_free(kRoomAfterMove, range->is->bytes) ||
           draft.crowding(*range, *to, &from) > draft.crowding(*range, from, &from))
         continue;
       draft.move(*range, &from, to, "the disk of " + node_text(from.is->id) + " is nearly full");
@@ -254,12 +257,12 @@ void plan_zones(PlanDraft& draft) {
     if (mates <= unavoidable || !draft.may_move(from)) continue;
     PlanDraft::Node* to = best_destination_unless_busy(draft, range, &from);
     if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
-    if (!to->keeps_room(kRoomAfterMove, range.is->bytes)) continue;
+    if (!to->keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its replicas");
   }
 }
 
-void plan_machines(PlanDraft& draft) {
+void plan_spread_over_machines(PlanDraft& draft) {
   const auto is_named = [](const PlanDraft::Node& node) { return !node.is->machine.empty(); };
   const size_t machines = count_machines(draft);
   if (machines < 2 || std::ranges::none_of(draft.nodes, is_named)) return;
@@ -272,12 +275,12 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
   PlanDraft draft(facts, options);
   plan_repairs(draft);
   if (options.balance) {
-    plan_room(draft);
+    plan_moves_off_full_disks(draft);
     plan_zones(draft);
-    plan_machines(draft);
+    plan_spread_over_machines(draft);
     plan_shapes(draft);
   }
-  if (!draft.merges_down) plan_copies_for_leaders(draft);
+  if (!draft.merges_down) plan_moves_to_leader_locations(draft);
   if (options.balance) {
     if (options.policy == Rebalancing::kProportional) plan_ring(draft);
     if (!draft.merges_down) plan_weights(draft);

@@ -27,9 +27,9 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
     Range& range = *from.ranges[from.looked_at++ % from.ranges.size()];
     compared += best != nullptr ? 1 : 0;
     if (!range.free() || range.on(to.is->id) || 3 * range.weight > 2 * (from.weight - to.weight)) continue;
-    if (!to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
+    if (!to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
-    if (strands_leader(draft, range, from, to)) continue;
+    if (move_empties_leader_location(draft, range, from, to)) continue;
     if (best == nullptr || distance(range.weight, wanted) < distance(best->weight, wanted)) best = &range;
   }
   return best;
@@ -57,20 +57,20 @@ void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& ow
   for (const NodeId id : owners) {
     Node& to = draft.node(id);
     if (range.on(id) || !to.takes() || !draft.may_move(to) || static_cast<double>(to.weight + 1) > share) continue;
-    if (!to.keeps_room(kRoomAfterMove, range.is->bytes)) continue;
+    if (!to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     for (const NodeId holder : range.replicas) {
       Node& from = draft.node(holder);
       if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;
       if (static_cast<double>(from.weight) <= share) continue;
       if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
-      if (strands_leader(draft, range, from, to)) continue;
+      if (move_empties_leader_location(draft, range, from, to)) continue;
       return draft.move(range, &from, &to, node_text(id) + " is next on the ring");
     }
   }
 }
 
 // Whether `other` is in a zone that the keyspace prefers to that of the range's leader.
-bool is_outside_zones(PlanDraft& draft, const Range& range, NodeId other) {
+bool has_better_zone_than_leader(PlanDraft& draft, const Range& range, NodeId other) {
   const auto rank = [&](NodeId id) { return std::ranges::find(range.is->leader_zones, draft.node(id).is->zone); };
   return !range.on(range.preferred) || rank(other) < rank(range.preferred);
 }
@@ -195,7 +195,7 @@ void plan_leaders(PlanDraft& draft) {
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
     // leader_zones overrides an operator's earlier placement, but following the clients does not.
     const bool strays = std::ranges::count(choice.nodes, range.preferred) == 0 && range.is->led &&
-                        (!range.is->pinned || is_outside_zones(draft, range, best));
+                        (!range.is->pinned || has_better_zone_than_leader(draft, range, best));
     const bool evens = balances && range.free() && had > has + weight && smooth.gains(range, best);
     if (!must && !strays && !evens) continue;
     draft.orders.push_back({.kind = Order::Kind::kLead,

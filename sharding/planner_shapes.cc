@@ -83,7 +83,7 @@ class Shapes {
     uint64_t* least = nullptr;
     for (const PlanDraft::Node& node : draft_.nodes) {
       uint64_t& load = led_load[node.is->id];
-      if (!node.takes() || node.is->id == range.preferred || !may_lead_half(draft_, range, node)) continue;
+      if (!node.takes() || node.is->id == range.preferred || !may_lead_split_half(draft_, range, node)) continue;
       if (least == nullptr || load < *least) least = &load;
     }
     uint64_t& own = led_load[range.preferred];
@@ -138,7 +138,7 @@ class Shapes {
     const size_t wanted = std::min<size_t>(traffic_.peak_load / easy_load + 1, std::max<size_t>(draft_.staying, 1));
     const uint64_t share = traffic_.peak_load / wanted;
     const auto fits = [&](const RangeCondition& a, const RangeCondition& b) {
-      if ((a.was_split && !a.may_merge) || (b.was_split && !b.may_merge) || have_clients_apart(a, b)) return false;
+      if ((a.was_split && !a.may_merge) || (b.was_split && !b.may_merge) || client_locations_differ(a, b)) return false;
       const uint64_t most = a.was_split || b.was_split ? easy_load : std::max(easy_load, share + share / 4);
       return a.load + b.load <= most && a.bytes + b.bytes < options_.split_bytes / kMergeShare;
     };
@@ -153,7 +153,7 @@ class Shapes {
       const uint64_t bytes = a.bytes + b.bytes;
       const bool small =
           bytes < options_.split_bytes / kMergeShare && a.load + b.load < options_.split_load / kMergeShare;
-      if (!small || have_clients_apart(a, b) || !may_merge(right)) continue;
+      if (!small || client_locations_differ(a, b) || !may_merge(right)) continue;
       merge(right, "together they have only " + std::to_string(bytes) + " bytes");
       --count;
     }
@@ -172,7 +172,8 @@ class Shapes {
     // Before a merge, the right range must move to the nodes of the left one.
     const auto has_place = [&](NodeId id) {
       const PlanDraft::Node& node = draft_.node(id);
-      return b.on(id) || (node.takes() && draft_.may_move(node) && node.keeps_room(kRoomAfterMove, b.is->bytes));
+      return b.on(id) ||
+             (node.takes() && draft_.may_move(node) && node.keeps_disk_percent_free(kRoomAfterMove, b.is->bytes));
     };
     return a.free() && b.free() && !a.is->merge_failed && a.replicas.size() == b.replicas.size() &&
            std::ranges::all_of(a.replicas, has_place);

@@ -171,7 +171,7 @@ class LeaderLog : public ReplicatedLog {
   void tell_lost(const Progress& peer);
   void readmit_followers();
   void begin_readmission(Progress& peer);
-  bool forgotten_is_harmless(const Progress& peer);
+  bool is_readmission_safe(const Progress& peer);
   void on_readmitted(NodeId from, const Readmitted& message);
   void on_lost_entries(NodeId from, const LostEntries& message);
   void on_readmission(NodeId from, const Readmission& message);

@@ -79,7 +79,7 @@ void LeaderLog::readmit_followers() {
       continue;
     }
     if (peer.settled_round == 0) begin_readmission(peer);
-    if (peer.match < peer.wanted || !forgotten_is_harmless(peer)) {
+    if (peer.match < peer.wanted || !is_readmission_safe(peer)) {
       peer.readmit_at = kNever;
     } else if (peer.readmit_at == kNever || now_ >= peer.readmit_at) {
       send(peer.member.node, Readmission{hard_.term, peer.life, peer.wanted, configuration().encode()});
@@ -105,7 +105,7 @@ void LeaderLog::begin_readmission(Progress& peer) {
 
 // Readmission is safe if every other voter has confirmed this term since the follower restarted, and the voters that
 // lost data do not form a majority.
-bool LeaderLog::forgotten_is_harmless(const Progress& peer) {
+bool LeaderLog::is_readmission_safe(const Progress& peer) {
   if (CAIRN_PLANTED("readmitted-at-once")) return true;
   const Leader& lead = *as_leader();
   for (const Progress& other : lead.peers) {

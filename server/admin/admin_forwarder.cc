@@ -38,9 +38,11 @@ bool has_secret_in_body(const Route* route, const AdminRequest& request) {
 }
 
 // The request has run nowhere. `field` tells that apart from the 503 of a node that did not answer in time.
-AdminReply not_sent(std::string why) { return Problem{.status = 503, .detail = std::move(why), .field = "on"}.reply(); }
+AdminReply not_forwarded_reply(std::string why) {
+  return Problem{.status = 503, .detail = std::move(why), .field = "on"}.reply();
+}
 
-AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool to_stranger) {
+AdminReply reply_from_forwarding_result(NodeId node, const Result<std::string>& answer, bool to_stranger) {
   if (answer) {
     if (auto reply = decode_forwarded_reply(*answer)) return std::move(*reply);
     return Problem{.status = 502, .detail = fmt::format("the answer of node {} is malformed", node.value)}.reply();
@@ -59,7 +61,7 @@ AdminReply reply_after_call(NodeId node, const Result<std::string>& answer, bool
                    .hint = "The request may have been carried out."}
         .reply();
   }
-  return not_sent(fmt::format("node {} does not answer{}", node.value, cause));
+  return not_forwarded_reply(fmt::format("node {} does not answer{}", node.value, cause));
 }
 
 // A client that has used the parameter `on` must reach the same node when it asks for the next page.
@@ -89,7 +91,9 @@ AdminReply combine_node_answers(const std::vector<NodeAnswer>& answers) {
   return json_reply(list);
 }
 
-AdminReply node_is_down(NodeId node) { return not_sent(fmt::format("node {} does not answer", node.value)); }
+AdminReply node_down_reply(NodeId node) {
+  return not_forwarded_reply(fmt::format("node {} does not answer", node.value));
+}
 
 AdminReply answer_too_large() {
   return Problem{.status = 502,
@@ -110,7 +114,7 @@ AdminForwarder::AdminForwarder(const AdminSources& sources, const AdminLogins& l
 void AdminForwarder::forward(Errand errand, AdminDone done) {
   if (errand.is_stranger()) {
     if (*strangers_ >= kStrangersMax)
-      return done(not_sent("this node is forwarding too many requests without a login"));
+      return done(not_forwarded_reply("this node is forwarding too many requests without a login"));
     ++*strangers_;
     done = [strangers = strangers_, reply_to = std::move(done)](AdminReply reply) {
       --*strangers;
@@ -136,7 +140,7 @@ void AdminForwarder::forward_to_named_node(const ErrandPointer& errand, const Ad
   }
   const auto is_down = [&](const PeerView& peer) { return peer.record.id == *node && !peer.reachable; };
   if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
-    return done(node_is_down(*node));
+    return done(node_down_reply(*node));
   send_to_node(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
     if (errand->destination.in_query) add_node_to_link_headers(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
@@ -171,7 +175,7 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
     if (members[i].reachable || id == sources_.node->identity().node) {
       send_to_node(members[i].record, errand, gather);
     } else {
-      gather(node_is_down(id));
+      gather(node_down_reply(id));
     }
   }
 }
@@ -186,13 +190,13 @@ void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& e
   // The HTTP server may have given up on the request, and its caller may have repeated it.
   const Duration limit = handle_limit_of(errand->request), spent = RealClock().now() - errand->arrived;
   if (spent + 2 * kAnswerMargin >= limit)
-    return done(not_sent("this node was too busy to forward the request in time"));
+    return done(not_forwarded_reply("this node was too busy to forward the request in time"));
   const Identity& self = sources_.node->identity();
   if (node.id == self.node)
     return sources_.admin_executor->post([this, errand, done] { serve_(errand->request, done); });
   const size_t waits = limit > kHandleLimit ? 1 : 0;
   if (sources_.data_net == nullptr || sent_.size() >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
-    return done(not_sent("this node is forwarding too many requests"));
+    return done(not_forwarded_reply("this node is forwarding too many requests"));
   if (would_expose_secret(node, *errand)) {
     return done(Problem{
         .status = 501,
@@ -206,11 +210,12 @@ void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& e
   const uint64_t call = ++last_call_;
   sent_.emplace(call, done);
   sent_waits_ += waits;
-  sources_.data_net->call_admin(node.id, node.addresses.peer, forwarded.encode(), limit - spent - kAnswerMargin,
-                                [this, id = node.id, call, waits, errand](const Result<std::string>& answer) {
-                                  sent_waits_ -= waits;
-                                  sent_.extract(call).mapped()(reply_after_call(id, answer, errand->is_stranger()));
-                                });
+  sources_.data_net->call_admin(
+      node.id, node.addresses.peer, forwarded.encode(), limit - spent - kAnswerMargin,
+      [this, id = node.id, call, waits, errand](const Result<std::string>& answer) {
+        sent_waits_ -= waits;
+        sent_.extract(call).mapped()(reply_from_forwarding_result(id, answer, errand->is_stranger()));
+      });
 }
 
 // Makes the checks that this node's admin port would have made before authentication, had the request come directly.

@@ -84,7 +84,7 @@ Identified identify_by_token_hash(const std::string& hash, const acl::UserTable&
 }
 
 // Authenticates the request. If it has no credentials, the result is a Caller with Proof::kNone.
-Identified identify(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
+Identified authenticate_request(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
   using Kind = HashedLogin::Kind;
   const HashedLogin login = hashed_login_of(request);
   if (!acl::has_roles(table))
@@ -102,7 +102,7 @@ Identified identify(const AdminRequest& request, const acl::UserTable& table, co
   return std::unexpected(WrongLogin{"the certificate names no user who is on", request.certificate_name});
 }
 
-Problem login_needed(std::string why, bool with_roles) {
+Problem login_required_problem(std::string why, bool with_roles) {
   return {
       .status = 401,
       .detail = std::move(why),
@@ -154,15 +154,15 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
       decide_access(*admission, table(), false);
     });
   }
-  sources_.range_executor->post([this, admission] { await_users(admission); });
+  sources_.range_executor->post([this, admission] { await_current_user_table(admission); });
 }
 
-void AdminLogins::await_users(const std::shared_ptr<Admission>& admission) const {
+void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& admission) const {
   using enum UserStore::Standing;
   Users& users = sources_.node->users();
   const UserStore::Standing standing = users.store->standing();
   if (standing == kAsking && (admission->waited += kUsersLook) < kUsersAwaited) {
-    sources_.range_executor->run_after(kUsersLook, [this, admission] { await_users(admission); });
+    sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
   sources_.admin_executor->post([this, admission, outdated = standing == kAsking || standing == kOutdated] {
@@ -177,13 +177,13 @@ void AdminLogins::decide_access(Admission& admission, const Table& table, bool o
   const AdminRequest& request = *admission.request;
   const bool with_roles = acl::has_roles(*table);
   if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
-  const Identified caller =
-      is_by_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin} : identify(request, *table, sources_.tls);
+  const Identified caller = is_by_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
+                                                       : authenticate_request(request, *table, sources_.tls);
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
     if (!caller) record_denied_request(sources_, request, caller.error().user, "auth", "admin-api");
     const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
-    return done(std::unexpected(login_needed(why, with_roles)));
+    return done(std::unexpected(login_required_problem(why, with_roles)));
   }
   if (outdated) return done(std::unexpected(users_outdated()));
   const Access needed = admission.needed;

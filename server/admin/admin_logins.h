@@ -34,7 +34,7 @@ class AdminLogins {
   struct Admission;
   Table table() const;
   bool is_by_admin_token(const AdminRequest& request) const;
-  void await_users(const std::shared_ptr<Admission>& admission) const;
+  void await_current_user_table(const std::shared_ptr<Admission>& admission) const;
   void decide_access(Admission& admission, const Table& table, bool outdated) const;
 
   const AdminSources& sources_;

@@ -17,7 +17,7 @@ void CatchUpCheck::run(Done done) {
   if (caught_up_) return done(node_->knows_a_leader() ? "" : "this node knows no leader of any range");
   if (examining_) return done("the replicas of this node are being compared with their leaders");
   examining_ = true;
-  begin_round(std::move(done));
+  ask_leaders_for_commit_indexes(std::move(done));
 }
 
 // The system range comes first and alone, because it says which other replicas the node should have.
@@ -29,7 +29,7 @@ std::vector<RangeId> CatchUpCheck::ranges_to_examine() const {
   return ranges;
 }
 
-void CatchUpCheck::begin_round(Done done) {
+void CatchUpCheck::ask_leaders_for_commit_indexes(Done done) {
   if (const std::string obstacle = node_->obstacle(); !obstacle.empty()) return finish(done, obstacle);
   const std::vector<RangeId> ranges = ranges_to_examine();
   if (ranges.empty()) {
@@ -42,7 +42,7 @@ void CatchUpCheck::begin_round(Done done) {
   // The last answer is delivered from inside the router, so continue in a separate task to avoid reentering it.
   const auto all = std::make_shared<WaitGroup>([this, self = shared_from_this(), round](const auto& outcome) {
     round->obstacle = outcome.error;
-    loop_.post([this, self, round] { await_commits(round, clock_.now() + kCatchUpPatience); });
+    loop_.post([this, self, round] { wait_until_commits_applied(round, clock_.now() + kCatchUpPatience); });
   });
   for (const RangeId range : ranges) {
     all->begin();
@@ -55,7 +55,7 @@ void CatchUpCheck::begin_round(Done done) {
   all->end(true);
 }
 
-void CatchUpCheck::await_commits(const RoundPointer& round, Instant deadline) {
+void CatchUpCheck::wait_until_commits_applied(const RoundPointer& round, Instant deadline) {
   for (auto at = round->commits.begin(); at != round->commits.end();) {
     const bool applied = node_->has_applied(at->first, at->second);
     if (applied) passed_.insert(at->first);
@@ -63,14 +63,14 @@ void CatchUpCheck::await_commits(const RoundPointer& round, Instant deadline) {
   }
   if (round->commits.empty()) {
     if (!round->obstacle.empty()) return finish(round->done, round->obstacle);
-    return begin_round(std::move(round->done));
+    return ask_leaders_for_commit_indexes(std::move(round->done));
   }
   if (clock_.now() >= deadline) {
     return finish(round->done, fmt::format("replicas here are behind their leaders: {}, starting with range {}",
                                            round->commits.size(), round->commits.begin()->first.value));
   }
   loop_.run_after(kCatchUpPause,
-                  [self = shared_from_this(), round, deadline] { self->await_commits(round, deadline); });
+                  [self = shared_from_this(), round, deadline] { self->wait_until_commits_applied(round, deadline); });
 }
 
 void CatchUpCheck::finish(const Done& done, const std::string& obstacle) {

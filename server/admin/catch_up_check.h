@@ -63,8 +63,8 @@ class CatchUpCheck : public std::enable_shared_from_this<CatchUpCheck> {
   using RoundPointer = std::shared_ptr<Round>;
 
   std::vector<RangeId> ranges_to_examine() const;
-  void begin_round(Done done);
-  void await_commits(const RoundPointer& round, Instant deadline);
+  void ask_leaders_for_commit_indexes(Done done);
+  void wait_until_commits_applied(const RoundPointer& round, Instant deadline);
   void finish(const Done& done, const std::string& obstacle);
 
   std::shared_ptr<CatchUpSource> node_;

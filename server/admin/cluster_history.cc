@@ -23,7 +23,7 @@ void add_buckets(HistogramView& sum, const HistogramView& more) {
   for (size_t i = 0; i < HistogramView::kBuckets; ++i) sum.counts[i] += more.counts[i];
 }
 
-std::optional<ClusterHistory::Latency> latency_in(const HistogramView& times) {
+std::optional<ClusterHistory::Latency> latency_quantiles_of(const HistogramView& times) {
   if (times.total() == 0) return std::nullopt;
   return ClusterHistory::Latency{times.quantile_s(0.5), times.quantile_s(0.99)};
 }
@@ -47,8 +47,8 @@ ClusterHistory::Figures ClusterHistory::Work::figures() const {
   return {.commands_per_s = static_cast<double>(commands) / seconds,
           .log_syncs_per_s = static_cast<double>(log_syncs) / seconds,
           .busy_share = std::min(1.0, static_cast<double>(busy_us) / 1e6 / seconds),
-          .reads = latency_in(reads),
-          .writes = latency_in(writes),
+          .reads = latency_quantiles_of(reads),
+          .writes = latency_quantiles_of(writes),
           .connections = connections,
           .memory_bytes = memory_bytes,
           .disk_bytes = disk_bytes};
@@ -97,8 +97,8 @@ ClusterHistory::Point ClusterHistory::OpenPoint::close() const {
     add_buckets(reads, done.reads);
     add_buckets(writes, done.writes);
   }
-  point.cluster.reads = latency_in(reads);
-  point.cluster.writes = latency_in(writes);
+  point.cluster.reads = latency_quantiles_of(reads);
+  point.cluster.writes = latency_quantiles_of(writes);
   return point;
 }
 

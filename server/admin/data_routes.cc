@@ -102,7 +102,7 @@ std::vector<Answer> documented_series_responses(Answer success) {
           {409, kProblemJson, "Problem", "The keyspace is eventually consistent"}};
 }
 
-void put_bytes_as(nlohmann::json& object, const std::string& name, std::string_view bytes) {
+void set_json_text_or_escaped(nlohmann::json& object, const std::string& name, std::string_view bytes) {
   using nlohmann::json;
   const json text = bytes;
   const auto dump = [&](json::error_handler_t bad_bytes) { return text.dump(-1, ' ', false, bad_bytes); };

@@ -31,6 +31,6 @@ void open_series_keyspace(const AdminSources& sources, const CallPointer& call, 
 std::vector<Answer> documented_series_responses(Answer success);
 
 // Sets `object[name]`. JSON strings must be UTF-8, so other bytes go percent-encoded under NAME_escaped.
-void put_bytes_as(nlohmann::json& object, const std::string& name, std::string_view bytes);
+void set_json_text_or_escaped(nlohmann::json& object, const std::string& name, std::string_view bytes);
 
 }  // namespace cairn::server

@@ -30,7 +30,7 @@ void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const DataPlaneFa
   figures.evicted += counts->evicted;
 }
 
-void add_replica(KeyspaceFigures& figures, const consensus::Status& status) {
+void count_replica_and_its_lag(KeyspaceFigures& figures, const consensus::Status& status) {
   ++figures.replicas;
   for (const auto& peer : status.peers) {
     if (status.last_index > peer.match)
@@ -55,7 +55,8 @@ std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
   for (const RangeId range : node.local_ranges()) {
     const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node.directory().find_range(range);
     if (row == nullptr || !node.directory().keyspaces().contains(row->keyspace_id)) continue;
-    if (const auto replica = node.replica(range)) add_replica(by_age.at(age_of(row->keyspace_id)), replica->consensus);
+    if (const auto replica = node.replica(range))
+      count_replica_and_its_lag(by_age.at(age_of(row->keyspace_id)), replica->consensus);
   }
   const auto all = by_age | std::views::values;
   return {all.begin(), all.end()};

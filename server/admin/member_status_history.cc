@@ -80,7 +80,7 @@ void MemberStatusHistory::sample_members(const HostFacts& host) {
   own_.disk_size_bytes = host.disk_size_bytes;
   own_.disk = node.disk_facts();
   own_.table_indexes = node.table_index_facts();
-  node.watch_intents();
+  node.track_open_intent_ages();
   own_.transactions = node.transactions();
   own_.load = own_load();
   node.set_facts(own_);

@@ -47,7 +47,7 @@ Result<std::string> BackupUploader::read_chunk(const std::string& path, const Sa
 Result<BackupUploader::Known> BackupUploader::hash_chunks(const Store& store, const storage::TabletImage& image,
                                                           size_t number, const std::string& path,
                                                           SavedFile file) const {
-  if (const Result<void> sound = image.check(number); !sound) return as_unavailable_error(sound.error());
+  if (const Result<void> sound = image.verify_file(number); !sound) return as_unavailable_error(sound.error());
   Known known{std::move(file)};
   storage::FileHash hash;
   for (size_t chunk = 0; chunk * kChunkBytes < known.file.bytes; ++chunk) {

@@ -51,7 +51,7 @@ const Libcurl& libcurl() {
 Result<BucketLogin> read_login(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
   CAIRN_TRY(const std::string text, read_small_file(path));
-  Result<BucketLogin> login = login_for(store, text);
+  Result<BucketLogin> login = parse_bucket_login(store, text);
   return login ? std::move(login) : with_context(login.error(), path);
 }
 
@@ -63,7 +63,7 @@ std::optional<std::string_view> take_element(std::string_view& xml, std::string_
   return std::exchange(xml, xml.substr(close)).substr(begin, close - begin);
 }
 
-std::string element(std::string_view xml, std::string_view name) {
+std::string xml_element_text(std::string_view xml, std::string_view name) {
   std::string text(take_element(xml, name).value_or(""));
   for (const auto& [entity, mark] :
        {std::pair("&lt;", "<"), {"&gt;", ">"}, {"&quot;", "\""}, {"&apos;", "'"}, {"&amp;", "&"}}) {
@@ -87,7 +87,7 @@ class BucketObjects final : public ObjectStore {
 
   Result<void> put(const std::string& name, std::string_view bytes, bool replace) override {
     CAIRN_TRY(const Reply reply, ask({"PUT", prefix_ + name, "", bytes, !replace}));
-    if (!replace && (reply.status == kNotImplemented || element(reply.body, "Code") == "NotImplemented")) {
+    if (!replace && (reply.status == kNotImplemented || xml_element_text(reply.body, "Code") == "NotImplemented")) {
       return Error{ErrorCode::kUnsupported,
                    fmt::format("the provider lacks conditional writes (If-None-Match), which a new store needs for its "
                                "object {0}. Back up into a directory once, and copy the file {0} from there",
@@ -99,8 +99,8 @@ class BucketObjects final : public ObjectStore {
   Result<std::string> get(const std::string& name) override {
     CAIRN_TRY(Reply reply, ask({"GET", prefix_ + name}));
     if (reply.status == 200) return std::move(reply.body);
-    if (element(reply.body, "Code") == "NoSuchKey") return Error{ErrorCode::kNotFound, name + " is missing"};
-    if (element(reply.body, "Code") == "InvalidObjectState")
+    if (xml_element_text(reply.body, "Code") == "NoSuchKey") return Error{ErrorCode::kNotFound, name + " is missing"};
+    if (xml_element_text(reply.body, "Code") == "InvalidObjectState")
       return Error{ErrorCode::kCorruption, name + " is in an archive of S3, and must be thawed there first"};
     return refusal(reply, "GET " + name);
   }
@@ -126,15 +126,16 @@ class BucketObjects final : public ObjectStore {
       if (reply.status != 200) return refusal(reply, "the listing of " + folder);
       std::string_view xml = reply.body;
       while (const auto item = take_element(xml, "Contents")) {
-        const std::string key = element(*item, "Key"), size = element(*item, "Size");
+        const std::string key = xml_element_text(*item, "Key"), size = xml_element_text(*item, "Size");
         // Skip objects whose names Cairn cannot have created.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
         if (name.empty() || percent_encode(name) != name) continue;
         std::from_chars(size.data(), size.data() + size.size(), found[name]);
-        const std::string storage_class = element(*item, "StorageClass");
+        const std::string storage_class = xml_element_text(*item, "StorageClass");
         if (storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE") found[name] = kArchivedObject;
       }
-      const std::string more = element(reply.body, "IsTruncated"), next = element(reply.body, "NextContinuationToken");
+      const std::string more = xml_element_text(reply.body, "IsTruncated"),
+                        next = xml_element_text(reply.body, "NextContinuationToken");
       if (more == "false" && xml.contains("</ListBucketResult>")) return found;
       // Fail on an incomplete listing, because garbage collection would then delete chunks that are in use.
       if (more != "true" || next.empty() || std::exchange(token, next) == next)
@@ -186,7 +187,7 @@ class BucketObjects final : public ObjectStore {
     constexpr size_t kShownBytes = 200;
     const std::string why = reply.status / 100 == 3
                                 ? "redirects are not followed; name the endpoint of the bucket's region"
-                                : element(reply.body, "Code") + " " + element(reply.body, "Message");
+                                : xml_element_text(reply.body, "Code") + " " + xml_element_text(reply.body, "Message");
     return {ErrorCode::kIoError,
             fmt::format("S3 answers {} to {}: {}", reply.status, what, why.substr(0, kShownBytes))};
   }
@@ -202,10 +203,11 @@ class BucketObjects final : public ObjectStore {
       // A gateway answers with 502 or 504 when it has given up waiting for the server behind it.
       if (question.method == "DELETE" && (!reply || reply->status == 502 || reply->status == 504))
         has_unanswered_removal_ = true;
-      const bool passes = reply ? (reply->status >= 500 && reply->status != kNotImplemented) || reply->status == 429 ||
-                                      reply->status == 409 ||
-                                      (reply->status == 400 && element(reply->body, "Code") == "RequestTimeout")
-                                : reply.error().code == ErrorCode::kUnavailable;
+      const bool passes = reply
+                              ? (reply->status >= 500 && reply->status != kNotImplemented) || reply->status == 429 ||
+                                    reply->status == 409 ||
+                                    (reply->status == 400 && xml_element_text(reply->body, "Code") == "RequestTimeout")
+                              : reply.error().code == ErrorCode::kUnavailable;
       if (!passes || tries == kBucketTries) return reply;
       CAIRN_TRY_VOID(sleep_unless_cancelled(kFirstPauseMs << (tries - 1U), go_on_));
     }

@@ -73,7 +73,7 @@ std::vector<Summary> read_catalog(const Store& store) {
 }
 
 // The names of the manifests of these backups.
-std::vector<std::string> manifests_in(const Listing& backups) {
+std::vector<std::string> manifest_object_names(const Listing& backups) {
   std::vector<std::string> names;
   for (const auto& [id, bytes] : backups) {
     if (is_backup_id(id)) names.push_back(std::string(kManifestFolder) + id);
@@ -139,7 +139,7 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
     }
     return {};
   };
-  CAIRN_TRY_VOID(store.get_each(manifests_in(unknown), add));
+  CAIRN_TRY_VOID(store.get_each(manifest_object_names(unknown), add));
   std::ranges::sort(all, [](const Summary& one, const Summary& other) { return is_older_backup(other.id, one.id); });
   return all;
 }
@@ -181,7 +181,7 @@ Result<uint64_t> remove_unreferenced_objects(const Store& store) {
     needed.merge(chunks_of(manifest));
     return {};
   };
-  CAIRN_TRY_VOID(store.get_each(manifests_in(backups), add));
+  CAIRN_TRY_VOID(store.get_each(manifest_object_names(backups), add));
   uint64_t freed = 0;
   for (const std::string folder : {"parts", "drafts", "damaged"})
     CAIRN_TRY_VOID(remove_unneeded_objects(store, folder, needed, freed));

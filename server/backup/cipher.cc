@@ -11,8 +11,10 @@ namespace cairn::server::backup {
 namespace {
 constexpr size_t kNonceBytes = 12, kTagBytes = kCipherExtraBytes - kNonceBytes;
 
-const unsigned char* input_of(std::string_view bytes) { return reinterpret_cast<const unsigned char*>(bytes.data()); }
-unsigned char* output_of(char* bytes) { return reinterpret_cast<unsigned char*>(bytes); }
+const unsigned char* as_openssl_input(std::string_view bytes) {
+  return reinterpret_cast<const unsigned char*>(bytes.data());
+}
+unsigned char* as_openssl_output(char* bytes) { return reinterpret_cast<unsigned char*>(bytes); }
 
 // `tag` is written when it encrypts, and else compared.
 bool run_gcm(bool encrypts, std::string_view key, std::string_view nonce, std::string_view context, std::string_view in,
@@ -23,11 +25,13 @@ bool run_gcm(bool encrypts, std::string_view key, std::string_view nonce, std::s
   EVP_CIPHER_CTX* const gcm = owner.get();
   int length = 0;
   return gcm != nullptr &&
-         EVP_CipherInit_ex(gcm, EVP_aes_256_gcm(), nullptr, input_of(key), input_of(nonce), encrypts ? 1 : 0) == 1 &&
-         EVP_CipherUpdate(gcm, nullptr, &length, input_of(context), static_cast<int>(context.size())) == 1 &&
-         EVP_CipherUpdate(gcm, output_of(out), &length, input_of(in), static_cast<int>(in.size())) == 1 &&
+         EVP_CipherInit_ex(gcm, EVP_aes_256_gcm(), nullptr, as_openssl_input(key), as_openssl_input(nonce),
+                           encrypts ? 1 : 0) == 1 &&
+         EVP_CipherUpdate(gcm, nullptr, &length, as_openssl_input(context), static_cast<int>(context.size())) == 1 &&
+         EVP_CipherUpdate(gcm, as_openssl_output(out), &length, as_openssl_input(in), static_cast<int>(in.size())) ==
+             1 &&
          (encrypts || EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_GCM_SET_TAG, kTagBytes, tag) == 1) &&
-         EVP_CipherFinal_ex(gcm, output_of(out) + length, &length) == 1 &&
+         EVP_CipherFinal_ex(gcm, as_openssl_output(out) + length, &length) == 1 &&
          (!encrypts || EVP_CIPHER_CTX_ctrl(gcm, EVP_CTRL_GCM_GET_TAG, kTagBytes, tag) == 1);
 }
 
@@ -35,7 +39,8 @@ bool run_gcm(bool encrypts, std::string_view key, std::string_view nonce, std::s
 
 std::string sha256(std::string_view bytes) {
   std::string out(kDigestBytes, '\0');
-  const int done = EVP_Digest(bytes.data(), bytes.size(), output_of(out.data()), nullptr, EVP_sha256(), nullptr);
+  const int done =
+      EVP_Digest(bytes.data(), bytes.size(), as_openssl_output(out.data()), nullptr, EVP_sha256(), nullptr);
   CAIRN_ASSERT(done == 1);
   return out;
 }
@@ -43,28 +48,28 @@ std::string sha256(std::string_view bytes) {
 std::optional<std::string> md5(std::string_view bytes) {
   constexpr size_t kMd5Bytes = 16;
   std::string out(kMd5Bytes, '\0');
-  const int done = EVP_Digest(bytes.data(), bytes.size(), output_of(out.data()), nullptr, EVP_md5(), nullptr);
+  const int done = EVP_Digest(bytes.data(), bytes.size(), as_openssl_output(out.data()), nullptr, EVP_md5(), nullptr);
   return done == 1 ? std::optional(std::move(out)) : std::nullopt;
 }
 
 std::string base64_of(std::string_view bytes) {
   std::string out((bytes.size() + 2) / 3 * 4 + 1, '\0');  // OpenSSL adds a zero byte.
-  out.resize(
-      static_cast<size_t>(EVP_EncodeBlock(output_of(out.data()), input_of(bytes), static_cast<int>(bytes.size()))));
+  out.resize(static_cast<size_t>(
+      EVP_EncodeBlock(as_openssl_output(out.data()), as_openssl_input(bytes), static_cast<int>(bytes.size()))));
   return out;
 }
 
 std::string hmac_sha256(std::string_view key, std::string_view bytes) {
   std::string out(kDigestBytes, '\0');
-  const unsigned char* done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), input_of(bytes),
-                                   bytes.size(), output_of(out.data()), nullptr);
+  const unsigned char* done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), as_openssl_input(bytes),
+                                   bytes.size(), as_openssl_output(out.data()), nullptr);
   CAIRN_ASSERT(done != nullptr);
   return out;
 }
 
 Result<std::string> random_bytes(size_t count) {
   std::string out(count, '\0');
-  if (RAND_bytes(output_of(out.data()), static_cast<int>(count)) != 1)
+  if (RAND_bytes(as_openssl_output(out.data()), static_cast<int>(count)) != 1)
     return Error{ErrorCode::kIoError, "OpenSSL gives no random bytes"};
   return out;
 }

@@ -38,7 +38,7 @@ void set_login_field(BucketLogin& login, std::string_view name, std::string_view
 
 }  // namespace
 
-Result<BucketLogin> login_for(std::string_view store, std::string_view text) {
+Result<BucketLogin> parse_bucket_login(std::string_view store, std::string_view text) {
   const auto mistake = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
   std::map<std::string_view, BucketLogin> sections;
   std::string_view section = "default";

@@ -14,6 +14,6 @@ struct BucketLogin {
 
 // Returns the section that has the name of the store, or else [default]. A line that is not understood is an error,
 // because it may be meant as a heading. No error quotes the file, which has secrets.
-Result<BucketLogin> login_for(std::string_view store, std::string_view text);
+Result<BucketLogin> parse_bucket_login(std::string_view store, std::string_view text);
 
 }  // namespace cairn::server::backup

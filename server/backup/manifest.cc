@@ -124,7 +124,7 @@ std::string only_skipped_backups_text(std::string_view newest_id) {
 }
 
 // A listing does not show whether an archived chunk is readable, so such chunks are read.
-Result<void> Manifest::check_present(const Store& store) const {
+Result<void> Manifest::check_chunks_present(const Store& store) const {
   CAIRN_TRY(const Listing present, store.list_intact_chunks());
   for (const SavedRange& saved : ranges) {
     for (const SavedFile& file : saved.files) {

@@ -27,7 +27,7 @@ struct Manifest {
   static Result<Manifest> find(const Store& store, const std::string& id);
   // Fails unless the store lists every chunk of this backup with the right size. A missing chunk is noted in the store
   // as damaged.
-  Result<void> check_present(const Store& store) const;
+  Result<void> check_chunks_present(const Store& store) const;
 };
 
 std::string only_skipped_backups_text(std::string_view newest_id);  // The error if `latest` finds nothing else.

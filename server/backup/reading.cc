@@ -85,7 +85,7 @@ BackupReader::BackupReader(const Manifest& manifest, std::string scratch, GetChu
 
 BackupReader::~BackupReader() { files_->clear(); }
 
-Result<void> BackupReader::fetch(RangeId range) {
+Result<void> BackupReader::download_range(RangeId range) {
   if (files_->range == range) return {};
   files_->clear();
   storage::FileSystem& fs = *files_->fs;
@@ -110,7 +110,7 @@ Result<void> BackupReader::fetch(RangeId range) {
 }
 
 Result<Directory> BackupReader::directory() {
-  CAIRN_TRY_VOID(fetch(kSystemRange));
+  CAIRN_TRY_VOID(download_range(kSystemRange));
   const auto rows = files_->images.front()->rows();
   Directory directory;
   rows->scan({}, [&](std::string_view key, std::string_view value) {
@@ -125,7 +125,7 @@ Result<Directory> BackupReader::directory() {
 
 Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Directory& directory,
                                   transfer::Sink& sink) {
-  CAIRN_TRY_VOID(fetch(part.range.id));
+  CAIRN_TRY_VOID(download_range(part.range.id));
   std::vector<std::unique_ptr<storage::PinnedRows>> owners;
   std::vector<storage::PinnedRows*> copies;
   for (const auto& image : files_->images) copies.push_back(owners.emplace_back(image->rows()).get());
@@ -165,7 +165,7 @@ Result<void> BackupReader::check_census(const CutPart& part, const Census& read)
 
 Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
                            const Progress& progress) {
-  CAIRN_TRY_VOID(manifest.check_present(store));
+  CAIRN_TRY_VOID(manifest.check_chunks_present(store));
   // Continue after a corrupt chunk, so that all of them get marked in the store.
   Result<void> sound;
   const uint64_t total = manifest.bytes();

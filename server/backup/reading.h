@@ -30,7 +30,7 @@ class BackupReader {
 
  private:
   struct Files;
-  Result<void> fetch(RangeId range);
+  Result<void> download_range(RangeId range);
   Result<void> check_census(const CutPart& part, const Census& read);
 
   const Manifest& manifest_;

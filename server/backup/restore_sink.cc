@@ -43,7 +43,7 @@ Result<void> RestoreSink::take(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take(piece) : Result<void>();
-  if (convergent_) return merge(*database, piece);
+  if (convergent_) return add_collection_elements(*database, piece);
   if (value.type == ValueType::kStream && large && needs_groups_first_) {
     if (piece.last) plan_.groups[piece.key.offset] = rdb::groups_payload(value.groups);
     return {};
@@ -68,7 +68,7 @@ Result<void> RestoreSink::send(uint64_t database, const transfer::Key& key, tran
   return target_.send(database, std::move(request));
 }
 
-Result<void> RestoreSink::merge(uint64_t database, const Piece& piece) {
+Result<void> RestoreSink::add_collection_elements(uint64_t database, const Piece& piece) {
   const ValueType type = piece.value.type;
   const std::string& key = piece.key.name;
   transfer::Request request;
@@ -102,7 +102,7 @@ Result<void> RestoreSink::add_blocks(uint64_t database, const Piece& piece) {
     for (size_t blocks = 0; blocks < kBlocksInRequest && !in.at_end(); ++blocks)
       put_bytes(part.series.blocks, in.bytes());
     transfer::Request request;
-    request.add({"RESTORE", piece.key.name, "0", rdb::append_blocks_payload(part), "REPLACE"});
+    request.add({"RESTORE", piece.key.name, "0", rdb::payload_for_appending_blocks(part), "REPLACE"});
     CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
   }
   return {};

@@ -24,7 +24,7 @@ class RestoreSink final : public transfer::Sink {
  private:
   using Name = std::pair<uint64_t, std::string>;  // A database of the cluster, and the name of a key in it.
   Result<void> send(uint64_t database, const transfer::Key& key, transfer::Request request);
-  Result<void> merge(uint64_t database, const transfer::Piece& piece);
+  Result<void> add_collection_elements(uint64_t database, const transfer::Piece& piece);
   Result<void> begin_series(uint64_t database, const transfer::Piece& piece);
   Result<void> extend_series(uint64_t database, const transfer::Piece& piece);
   Result<void> add_blocks(uint64_t database, const transfer::Piece& piece);

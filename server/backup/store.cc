@@ -77,13 +77,14 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
     CAIRN_TRY(const std::vector<std::string> keys, read_key_file(settings.key_file));
     CAIRN_TRY(store.objects_,
               named.is_directory() ? open_directory(named.place) : open_bucket(named, settings, clock, store.go_on_));
-    return store.unlock(keys, writer, if_empty);
+    return store.read_or_create_label(keys, writer, if_empty);
   };
   if (const Result<void> opened = open(); !opened) return with_context(opened.error(), "store " + named.name);
   return store;
 }
 
-Result<void> Store::unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty) {
+Result<void> Store::read_or_create_label(const std::vector<std::string>& keys, std::string_view writer,
+                                         IfEmpty if_empty) {
   const Result<void> read = read_label(keys, writer);
   if (read || !is_missing_or_corrupt(read.error())) return read;
   CAIRN_TRY(const Listing backups, objects_->list("backups"));
@@ -165,9 +166,9 @@ Result<void> Store::put(const std::string& name, std::string_view document) cons
   return objects_->put(name, sealed, true);
 }
 
-Result<std::string> Store::get(const std::string& name) const { return unseal(name, objects_->get(name)); }
+Result<std::string> Store::get(const std::string& name) const { return decrypt_or_verify(name, objects_->get(name)); }
 
-Result<std::string> Store::unseal(const std::string& name, Result<std::string> sealed) const {
+Result<std::string> Store::decrypt_or_verify(const std::string& name, Result<std::string> sealed) const {
   if (!sealed) return sealed;
   return encrypted() ? decrypt(cipher_key_, name, *sealed) : without_digest(name, std::move(*sealed));
 }
@@ -178,7 +179,7 @@ Result<void> Store::get_each(std::span<const std::string> names, const Visit& vi
     const auto some = names.first(std::min(kReadsAtOnce, names.size()));
     std::vector<Result<std::string>> sealed = objects_->get_all(some);
     for (size_t at = 0; at < some.size(); ++at)
-      CAIRN_TRY_VOID(visit(some[at], unseal(some[at], std::move(sealed[at]))));
+      CAIRN_TRY_VOID(visit(some[at], decrypt_or_verify(some[at], std::move(sealed[at]))));
     names = names.subspan(some.size());
   }
   return {};

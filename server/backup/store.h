@@ -54,8 +54,8 @@ class Store {
   Result<std::set<std::string>> chunks_pending_deletion() const;
 
  private:
-  Result<std::string> unseal(const std::string& name, Result<std::string> sealed) const;
-  Result<void> unlock(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
+  Result<std::string> decrypt_or_verify(const std::string& name, Result<std::string> sealed) const;
+  Result<void> read_or_create_label(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
   Result<void> read_label(const std::vector<std::string>& keys, std::string_view writer);
   Result<void> decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
                                       std::string_view writer);

@@ -17,10 +17,10 @@ constexpr Duration kOutvotedAfter = 3 * kSecond;
 void ClusterWallClock::record_peer_time(NodeId node, uint64_t its_wall_ms, uint64_t wall_ms, Instant now) {
   reports_[node] = {distance(its_wall_ms, now), now};
   alone_ = false;
-  if (!ever_confirmed_) compare_clocks(distance(wall_ms, now), now);
+  if (!ever_confirmed_) update_from_median_clock(distance(wall_ms, now), now);
 }
 
-void ClusterWallClock::compare_clocks(int64_t own, Instant now) {
+void ClusterWallClock::update_from_median_clock(int64_t own, Instant now) {
   std::vector<int64_t> clocks{own};
   for (const auto& [node, report] : reports_) clocks.push_back(report.distance);
   std::ranges::sort(clocks);
@@ -46,7 +46,7 @@ void ClusterWallClock::compare_clocks(int64_t own, Instant now) {
 std::optional<std::string> ClusterWallClock::tick(size_t members, uint64_t wall_ms, Instant now) {
   std::erase_if(reports_, [&](const auto& entry) { return now > entry.second.at + kClockReportHolds; });
   alone_ = members == 1 && reports_.empty();
-  compare_clocks(distance(wall_ms, now), now);
+  update_from_median_clock(distance(wall_ms, now), now);
   const auto ahead_ms = static_cast<int64_t>(wall_ms - time_ms(wall_ms, now));
   if (told_ == (ahead_ms != 0)) return std::nullopt;
   told_ = !told_;

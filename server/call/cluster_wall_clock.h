@@ -37,7 +37,7 @@ class ClusterWallClock {
   };
   static int64_t distance(uint64_t wall_ms, Instant now) { return static_cast<int64_t>(wall_ms - now / kMillisecond); }
   static bool agree(int64_t a, int64_t b) { return a <= b + kToleranceMs && b <= a + kToleranceMs; }
-  void compare_clocks(int64_t own, Instant now);
+  void update_from_median_clock(int64_t own, Instant now);
 
   std::map<NodeId, Report> reports_;
   // The time that this node uses, kept as an offset in milliseconds from its monotonic clock.

@@ -122,7 +122,7 @@ class ClusterWideValues {
   virtual void refresh_keyspaces(ReplyDone done) = 0;
   // Creates the keyspace for a database number that has none yet. `done` gets +OK when SessionHub::keyspaces has that
   // keyspace, or an error.
-  virtual void fill_vacancy(uint32_t number, ReplyDone done) = 0;
+  virtual void create_keyspace_for_database(uint32_t number, ReplyDone done) = 0;
 };
 
 }  // namespace cairn::server

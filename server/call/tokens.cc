@@ -48,7 +48,7 @@ std::string token_usage_error(std::string_view token, const Invocation& command,
   if (spec.place == CommandPlace::kEverywhere || spec.place == CommandPlace::kWalk)
     return because("it concerns all keys");
   if (!first_of_keys(spec, command.argv)) return because("it reads or writes no key that it names");
-  return wait_of(spec, command.argv) ? because("it blocks; use its form that does not") : "";
+  return parse_blocking_wait(spec, command.argv) ? because("it blocks; use its form that does not") : "";
 }
 
 std::optional<Token> token_of(std::string_view name, Argv commands, bool bare) {

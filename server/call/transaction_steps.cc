@@ -168,7 +168,7 @@ EvalStatus check_watched_keys(EvalContext& ctx, Argv argv) {
   return any_watched_key_changed(ctx, TransactionStep::of(argv).body) ? answer_ok(ctx) : EvalStatus::kDone;
 }
 
-EvalStatus touch_no_rows(EvalContext& ctx, Argv /*argv*/) { return answer_ok(ctx); }
+EvalStatus evaluate_noop_step(EvalContext& ctx, Argv /*argv*/) { return answer_ok(ctx); }
 
 constexpr CommandSpec step_spec(std::string_view name, StepKind kind, uint64_t flags, EvaluateFn evaluate,
                                 bool in_line = false) {
@@ -296,12 +296,12 @@ uint64_t numeric_step_argument(const TransactionStep& step, StepWord word) {
 const CommandSpec kLockStep = step_spec("\x01LOCK", StepKind::kLock, kReadOnly, &read_rows, true);
 const CommandSpec kTryStep = step_spec("\x01TRYLOCK", StepKind::kLock, kReadOnly, &read_rows);
 const CommandSpec kRowsStep = step_spec("\x01ROWS", StepKind::kRead, kReadOnly, &read_rows);
-const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kReadOnly, &touch_no_rows);
-const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &touch_no_rows);
+const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kReadOnly, &evaluate_noop_step);
+const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &evaluate_noop_step);
 const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &prepare_or_commit_writes);
 const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &prepare_or_commit_writes);
 const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
-const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &touch_no_rows);
+const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &evaluate_noop_step);
 const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &forget_decisions);
 const CommandSpec kListenStep = step_spec("\x01LISTEN", StepKind::kListen, kReadOnly, &check_watched_keys);
 

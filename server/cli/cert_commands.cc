@@ -63,7 +63,7 @@ CliCommand cert_command(std::string_view name, std::string_view summary, std::ve
                         std::function<Result<void>(const CliInput&)> run) {
   return {name, summary, std::move(arguments), false, [run = std::move(run)](const CliInput& input) {
             const Result<void> done = run(input);
-            return done ? kExitClean : exit_code_of(done.error());
+            return done ? kExitClean : print_error_for_exit_code(done.error());
           }};
 }
 
@@ -126,7 +126,7 @@ Result<void> list_certificates(const CliInput& input) {
 
 // ---- cert enable ----
 
-Result<void> check_hosts(const Path& certificate, const std::vector<std::string>& hosts) {
+Result<void> check_certificate_covers_hosts(const Path& certificate, const std::vector<std::string>& hosts) {
   CAIRN_TRY(const PemFile file, read_pem_file(certificate));
   for (const std::string& host : hosts) {
     const bool bracketed = host.starts_with('[') && host.ends_with(']');
@@ -182,7 +182,7 @@ Result<void> enable_tls(const CliInput& input) {
   CAIRN_TRY(const Written written, folder.create_missing_certificates(std::move(hosts), lifetime));
   CAIRN_TRY_VOID(print_written_files(written));
   CAIRN_TRY_VOID(check_certificate_and_key(folder.dir / kNodeCertificateFile, folder.now));
-  CAIRN_TRY_VOID(check_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
+  CAIRN_TRY_VOID(check_certificate_covers_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
   CAIRN_TRY_VOID(chown_to_service_account(folder.dir, config.data_dir, file));
   CAIRN_TRY_VOID(LiveConfig(std::move(config), request, {}).rewrite());
   fmt::print("{}\n", terminal_text(fmt::format("{} has TLS now, from the next start on. Clients need {}", file.string(),

@@ -100,11 +100,11 @@ void ClientPipeline::drop_connection_and_requeue(std::string why) {
 Result<void> ClientPipeline::drain(size_t share) {
   flush();
   while (!again_.empty() || open_.size() > share * kWindowRequests / 2 || open_bytes_ > share * kWindowBytes / 2)
-    CAIRN_TRY_VOID(open_.empty() ? recover() : take_reply());
+    CAIRN_TRY_VOID(open_.empty() ? reconnect_and_resend() : receive_and_handle_reply());
   return {};
 }
 
-Result<void> ClientPipeline::take_reply() {
+Result<void> ClientPipeline::receive_and_handle_reply() {
   const auto reply = connection_->receive(open_.front().commands);
   if (!reply && reply.error().code != ErrorCode::kUnavailable) return reply.error();
   if (!reply) {
@@ -131,7 +131,7 @@ Result<void> ClientPipeline::take_reply() {
   return request.done(*reply, request.repeated);
 }
 
-Result<void> ClientPipeline::recover() {
+Result<void> ClientPipeline::reconnect_and_resend() {
   if (!trouble_.empty()) {
     if (failed_tries_++ == 0) first_failure_ = clock_.now();
     if (clock_.now() - first_failure_ >= access_.patience_s * kSecond)

@@ -36,8 +36,8 @@ class ClientPipeline final : public transfer::Target {
  private:
   Result<void> connect();
   Result<void> drain(size_t share);  // Takes replies until at most `share` halves of the window are in flight.
-  Result<void> take_reply();
-  Result<void> recover();
+  Result<void> receive_and_handle_reply();
+  Result<void> reconnect_and_resend();
   void drop_connection_and_requeue(std::string why);
   void flush();
 

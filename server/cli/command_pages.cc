@@ -20,7 +20,7 @@ std::string filled_page(std::string_view name, std::initializer_list<std::pair<s
 }
 
 // Whether the option is common to many commands. The pages describe such options only once.
-bool is_shared(const CliCommand& command, const CliArgument& argument) {
+bool is_common_connection_option(const CliCommand& command, const CliArgument& argument) {
   const auto is_same = [&](const CliArgument& other) {
     return other.name == argument.name && other.help == argument.help;
   };
@@ -62,11 +62,11 @@ std::string roff_list(const std::vector<CliArgument>& arguments) {
 
 std::vector<CliArgument> own_arguments(const CliCommand& command) {
   std::vector<CliArgument> own = command.arguments;
-  std::erase_if(own, [&](const CliArgument& argument) { return is_shared(command, argument); });
+  std::erase_if(own, [&](const CliArgument& argument) { return is_common_connection_option(command, argument); });
   return own;
 }
 
-bool names_file(const CliArgument& argument) { return argument.value == "FILE" || argument.value == "DIR"; }
+bool takes_path_value(const CliArgument& argument) { return argument.value == "FILE" || argument.value == "DIR"; }
 
 // Returns the branches of a shell `case` on "COMMAND:PREVIOUS WORD". They set what to complete: choices, files or keys.
 std::string completion_cases(const CliTable& table, const CliCommand& command) {
@@ -78,14 +78,14 @@ std::string completion_cases(const CliTable& table, const CliCommand& command) {
   for (const CliArgument& argument : command.arguments) {
     if (!is_option(argument)) {
       std::ranges::copy(argument.choices, std::back_inserter(words));
-      files = files || names_file(argument);
+      files = files || takes_path_value(argument);
       continue;
     }
     words.push_back(argument.name);
     if (argument.value.empty()) continue;
-    text +=
-        fmt::format("    '{}:{}') {} ;;\n", name, argument.name,
-                    names_file(argument) ? "files=yes" : fmt::format("choices='{}'", fmt::join(argument.choices, " ")));
+    text += fmt::format(
+        "    '{}:{}') {} ;;\n", name, argument.name,
+        takes_path_value(argument) ? "files=yes" : fmt::format("choices='{}'", fmt::join(argument.choices, " ")));
   }
   if (name.empty()) words.emplace_back("--version");
   words.emplace_back("--help");

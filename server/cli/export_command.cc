@@ -152,7 +152,7 @@ void add_export_command(CliTable& table) {
   table.push_back({"export", "write a consistent snapshot of a running cluster to an RDB file", std::move(arguments),
                    false, [](const CliInput& input) -> int {
                      const Result<void> done = export_file(input);
-                     return done ? kExitClean : exit_code_of(done.error());
+                     return done ? kExitClean : print_error_for_exit_code(done.error());
                    }});
 }
 

@@ -17,7 +17,7 @@ constexpr int kRangesTimeout = 5;  // In seconds. A range without a leader takes
 
 int run_health(const CliInput& input) {
   const auto client = AdminClient::of({}, input, false);
-  if (!client) return exit_code_of(client.error());
+  if (!client) return print_error_for_exit_code(client.error());
   const HttpAnswer answer = http_call({client->address, "GET", input.has("--live") ? "/livez" : "/readyz"});
   if (answer.status == 200) return kExitClean;
   const std::string body = answer.body.substr(0, answer.body.find_last_not_of('\n') + 1);
@@ -26,7 +26,7 @@ int run_health(const CliInput& input) {
 }
 
 // Asks the other nodes too, because a surviving node may not know that another one has begun a recovery.
-void add_recovery_of_others(const AdminClient& client, ClusterAnswers& answers) {
+void add_recovery_message_from_peers(const AdminClient& client, ClusterAnswers& answers) {
   json& messages = answers.cluster.at("messages");
   const auto is_of_recovery = [](const json& message) { return message.value("name", "") == "recovery_unfinished"; };
   const json& nodes = answers.cluster.at("nodes");
@@ -52,7 +52,7 @@ Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
   answers.ranges = patient.get_pages("/v1/ranges").value_or(json());
   CAIRN_TRY(answers.cluster, client.get("/v1/cluster"));
   answers.jobs = client.get("/v1/jobs").value_or(json());
-  add_recovery_of_others(client, answers);
+  add_recovery_message_from_peers(client, answers);
   return answers;
 }
 
@@ -93,10 +93,11 @@ Result<bool> show_status(const CliInput& input) {
 }
 
 int run_status(const std::vector<CliArgument>& arguments, const CliInput& input) {
-  if (const auto checked = check_numbers(arguments, input); !checked) return exit_code_of(checked.error());
+  if (const auto checked = check_numbers(arguments, input); !checked) return print_error_for_exit_code(checked.error());
   const Result<bool> well = show_status(input);
   if (well) return *well ? kExitClean : kExitRunTime;
-  if (well.error().code == ErrorCode::kInvalidArgument || input.has("--json")) return exit_code_of(well.error());
+  if (well.error().code == ErrorCode::kInvalidArgument || input.has("--json"))
+    return print_error_for_exit_code(well.error());
   fmt::print("{}\n", terminal_text(well.error().message));
   return kExitRunTime;
 }

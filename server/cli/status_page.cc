@@ -23,7 +23,7 @@ struct NodeWork {
   bool snapshot = false;  // The node is receiving a snapshot.
 };
 
-std::map<uint64_t, NodeWork> work_of_nodes(const json& ranges) {
+std::map<uint64_t, NodeWork> replica_stats_by_node(const json& ranges) {
   std::map<uint64_t, NodeWork> work;
   for (const json& range : ranges) {
     if (const json& leader = range.at("leader"); !leader.is_null()) ++work[leader.at("node").get<uint64_t>()].leads;
@@ -58,7 +58,7 @@ std::string fault_tolerance_text(const json& cluster) {
 std::string node_lines(const ClusterAnswers& answers) {
   const bool known = answers.ranges.is_array();
   std::map<uint64_t, NodeWork> work;
-  if (known) work = work_of_nodes(answers.ranges);
+  if (known) work = replica_stats_by_node(answers.ranges);
   TextRows rows = {{"NODE", "STATE", "LEADS", "REPLICAS", "BEHIND", "CLIENTS", "ADMIN"}};
   for (const json& node : answers.nodes) {
     const auto id = node.at("id").get<uint64_t>();

@@ -37,7 +37,7 @@ constexpr std::string_view kGoOnFollowing =
 
 Error transfer_usage_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
-std::optional<uint64_t> count_of(std::string_view text) {
+std::optional<uint64_t> parse_non_negative_count(std::string_view text) {
   int64_t number = -1;
   return parse_integer(text, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
 }
@@ -50,11 +50,11 @@ Result<transfer::Choices> choices_of(const CliInput& input, const transfer::Targ
   };
   for (const std::string& rule : input.has("--db") ? input.given.at("--db") : std::vector<std::string>()) {
     const size_t equals = rule.find('=');
-    const auto from = count_of(rule.substr(0, equals));
+    const auto from = parse_non_negative_count(rule.substr(0, equals));
     if (!from || equals == std::string::npos)
       return transfer_usage_error(fmt::format("--db takes NUMBER=KEYSPACE, not '{}'", rule));
     const std::string name = rule.substr(equals + 1);
-    auto to = count_of(name);
+    auto to = parse_non_negative_count(name);
     for (const auto& [number, keyspace] : facts.keyspaces) to = keyspace.name == name ? number : to;
     if (!to)
       return transfer_usage_error(
@@ -143,13 +143,14 @@ Result<transfer::ImportProgress> open_file_import(Transfer& job) {
   for (const auto& [from, to] : job.plan.databases) facts += fmt::format(" {}={}", from, to);
   CAIRN_TRY(transfer::ImportProgress following,
             transfer::ImportProgress::open(job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
-  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check(to));
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_database_can_attach(to));
   return following;
 }
 
 Result<void> replay_file(Transfer& job, transfer::ImportProgress& following, transfer::LeftOutKeys& left_out) {
   for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.attach(to));
-  CAIRN_TRY_VOID(transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_code());
+  CAIRN_TRY_VOID(
+      transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_scripts_and_functions());
   transfer::Replay replay(job.target, following, job.plan, left_out);
   CAIRN_TRY_VOID(job.pass("importing", replay));
   CAIRN_TRY_VOID(following.check_databases_still_attached());
@@ -173,7 +174,7 @@ Result<int> import_commands(const CliInput& input, Transfer& job) {
 }
 
 Result<int> follow_source(const CliInput& input, Transfer& job) {
-  const auto pause_s = count_of(input.text("--pause", "300"));
+  const auto pause_s = parse_non_negative_count(input.text("--pause", "300"));
   if (!pause_s || *pause_s > 86'400) return transfer_usage_error("--pause takes 0 to 86400 seconds");
   const bool terminal = ::isatty(STDERR_FILENO) != 0;
   const auto show = [&job, terminal, next = Instant{0}](transfer::Lag lag) mutable {
@@ -249,13 +250,13 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   std::random_device chance;
   transfer::ClusterSink sink(job.target, job.plan, existing, job.clock,
                              fmt::format("import-{:x}{:x}{:x}", chance(), chance(), chance()));
-  Result<void> done = sink.load_code();
+  Result<void> done = sink.load_scripts_and_functions();
   if (done) done = job.pass("importing", sink);
   if (!done) return error_with_advice(done.error(), advice);
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 
-int conclude_verify(uint64_t keys, uint64_t differences, std::string_view left_out, uint64_t restless = 0) {
+int print_verification_summary(uint64_t keys, uint64_t differences, std::string_view left_out, uint64_t restless = 0) {
   fmt::print("compared {}: {}{}{}\n", count_text(keys, "key"),
              differences != 0 ? count_text(differences, "difference")
              : restless != 0  ? "no difference"
@@ -268,8 +269,8 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   if (input.has("--from")) {
     CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_live(job.live(input)));
     for (const std::string& line : verdict.differences) fmt::print("{}\n", terminal_text(line));
-    return conclude_verify(verdict.keys, verdict.differences.size(), job.report_left_out(verdict.left_out),
-                           verdict.restless);
+    return print_verification_summary(verdict.keys, verdict.differences.size(), job.report_left_out(verdict.left_out),
+                                      verdict.restless);
   }
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0)
@@ -285,7 +286,7 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
   });
   CAIRN_TRY_VOID(job.pass("comparing", comparison));
   CAIRN_TRY_VOID(comparison.finish());
-  return conclude_verify(job.plan.keys, differences, job.report_left_out(job.plan.left_out_keys));
+  return print_verification_summary(job.plan.keys, differences, job.report_left_out(job.plan.left_out_keys));
 }
 
 Result<void> check_options(const CliInput& input) {
@@ -331,7 +332,7 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
   };
   return {name, summary, std::move(arguments), false, [attempt](const CliInput& input) {
             const Result<int> code = attempt(input);
-            return code ? *code : exit_code_of(code.error());
+            return code ? *code : print_error_for_exit_code(code.error());
           }};
 }
 
@@ -343,7 +344,7 @@ Result<ClientAccess> client_access_of(const CliInput& input, std::string_view op
   for (const auto part : std::views::split(list, ',')) access.addresses.emplace_back(std::string_view(part));
   if (list.empty() || list.contains('/') || !std::ranges::all_of(access.addresses, config::is_address))
     return transfer_usage_error(fmt::format("{} takes HOST:PORT, or several of them with commas", option));
-  access.patience_s = count_of(input.text("--timeout", "60")).value_or(0);
+  access.patience_s = parse_non_negative_count(input.text("--timeout", "60")).value_or(0);
   if (access.patience_s == 0 || access.patience_s > 86'400)
     return transfer_usage_error("--timeout takes 1 to 86400 seconds");
   if (input.has("--tls") || input.has("--cacert") || input.has("--cert") || input.has("--key")) {

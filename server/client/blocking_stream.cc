@@ -90,7 +90,7 @@ BlockingStream::~BlockingStream() { ::close(fd_); }
 bool BlockingStream::tls_handshake() {
   if (!tls_) return true;
   do {
-    tls_->shake();
+    tls_->continue_tls_handshake();
     flush();
   } while (tls_->state() == TlsStream::State::kShaking && receive_tls_records());
   return tls_->state() == TlsStream::State::kOpen;

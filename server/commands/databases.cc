@@ -102,7 +102,7 @@ struct DatabaseIds {
   }
 };
 
-EvalStatus change_databases(EvalContext& ctx, const DatabaseIds& all, DatabaseSet changed) {
+EvalStatus save_database_ids_and_reply(EvalContext& ctx, const DatabaseIds& all, DatabaseSet changed) {
   all.write(ctx.rows);
   ctx.rows.databases.changed |= changed;
   ctx.keyspace = all.ids.at(ctx.database);
@@ -120,10 +120,10 @@ EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   if (std::min(first, second) == 0 && ctx.rows.range->has_indexes()) return fail(ctx, kSwapBesideIndex);
   std::swap(all->ids.at(first), all->ids.at(second));
   send_feed_gap(ctx, "swap", false);
-  return change_databases(ctx, *all, only_database(first) | only_database(second));
+  return save_database_ids_and_reply(ctx, *all, only_database(first) | only_database(second));
 }
 
-EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
+EvalStatus flush_selected_database(EvalContext& ctx, Argv argv) {
   if (!is_flush_mode(argv.subspan(1))) return fail(ctx, kSyntaxError);
   if (!has_databases(ctx)) return fail(ctx, kNoSuchDatabase);
   auto all = DatabaseIds::read(ctx.rows);
@@ -136,7 +136,7 @@ EvalStatus flush_by_prefix(EvalContext& ctx, Argv argv) {
   // The rows of a feed lie under the id that database 0 had at first.
   send_feed_gap(ctx, "flush", ctx.keyspace == ctx.rows.range->keyspace_id);
   all->ids.at(ctx.database).value = kDatabaseOfDefault | all->next++;
-  return change_databases(ctx, *all, only_database(ctx.database));
+  return save_database_ids_and_reply(ctx, *all, only_database(ctx.database));
 }
 
 // The leader names the keys that it expires or evicts by the id in their rows.
@@ -211,7 +211,7 @@ Answered enter_database_and_admit_command(EvalContext& ctx, const CommandSpec& s
 EvaluateFn database_command(const CommandSpec& spec) {
   if (spec.session == SessionCommand::kSelect) return &evaluate_select;
   if (spec.session == SessionCommand::kSwapdb) return &swap_databases;
-  return spec.evaluate == &evaluate_flushdb ? &flush_by_prefix : nullptr;
+  return spec.evaluate == &evaluate_flushdb ? &flush_selected_database : nullptr;
 }
 
 bool changes_databases(const CommandSpec& spec, Argv argv) {
@@ -235,7 +235,7 @@ EvalStatus evaluate_select(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv) {
   const auto all = has_databases(ctx) ? DatabaseIds::read(ctx.rows) : DatabaseIds();
   if (!all) return EvalStatus::kNeedsRows;
-  return all->stored ? flush_by_prefix(ctx, argv.first(1)) : evaluate_flush(ctx, argv);
+  return all->stored ? flush_selected_database(ctx, argv.first(1)) : evaluate_flush(ctx, argv);
 }
 
 std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second) {

@@ -21,18 +21,18 @@ void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, co
   ctx.rows.remove_prefix(prefix);
 }
 
-std::string FieldExpiries::prefix(char part) const {
+std::string FieldExpiries::row_prefix(char part) const {
   return sharding::version_prefix(key_.key_prefix(), sharding::RowKind::kCollection, key_.meta().version) + part;
 }
 
-std::string FieldExpiries::time_row(FieldDue due, std::string_view name) const {
-  std::string row = prefix(kByTimePart);
+std::string FieldExpiries::expiry_order_row_key(FieldDue due, std::string_view name) const {
+  std::string row = row_prefix(kByTimePart);
   put_big_u64(row, due.ms);
   put_big_u32(row, due.name_hash);
   return row += name;
 }
 
-void FieldExpiries::save(const MetaRow& hash) {
+void FieldExpiries::write_hash_meta(const MetaRow& hash) {
   std::string row;
   append_exploded_meta(row, hash);
   key_.put_meta(row);
@@ -40,7 +40,7 @@ void FieldExpiries::save(const MetaRow& hash) {
 
 std::optional<uint64_t> FieldExpiries::find(std::string_view name) {
   if (key_.meta().first_due.ms == 0) return 0;
-  const RowResult row = ctx_.rows.get(prefix(kByNamePart) += name);
+  const RowResult row = ctx_.rows.get(row_prefix(kByNamePart) += name);
   if (row.state == RowState::kNeedsRows) return std::nullopt;
   return row.state == RowState::kFound ? Decoder(row.value).varint() : 0;
 }
@@ -49,8 +49,8 @@ std::optional<FieldExpiries::Ahead> FieldExpiries::look_ahead() {
   constexpr uint64_t kRowsAtOnce = 64;
   Ahead ahead;
   if (key_.meta().first_due.ms == 0) return ahead;
-  storage::RowPage page{.prefix = prefix(kByTimePart),
-                        .start_after = time_row(key_.meta().first_due, {}),
+  storage::RowPage page{.prefix = row_prefix(kByTimePart),
+                        .start_after = expiry_order_row_key(key_.meta().first_due, {}),
                         .start_included = true,
                         .rows_max = kRowsAtOnce};
   const auto look = [&](std::string_view row, std::string_view) {
@@ -69,26 +69,26 @@ bool FieldExpiries::set(std::string_view name, uint64_t ms) {
   const auto before = find(name);
   if (!before || *before == ms) return before.has_value();
   const FieldDue due{ms, hash32(name)};
-  if (*before != 0) ctx_.rows.remove(time_row({*before, due.name_hash}, name));
+  if (*before != 0) ctx_.rows.remove(expiry_order_row_key({*before, due.name_hash}, name));
   if (ms == 0) {
-    ctx_.rows.remove(prefix(kByNamePart) += name);
+    ctx_.rows.remove(row_prefix(kByNamePart) += name);
     return true;
   }
   std::string value;
   put_varint(value, ms);
-  ctx_.rows.put(prefix(kByNamePart) += name, value);
-  ctx_.rows.put(time_row(due, name), {});
+  ctx_.rows.put(row_prefix(kByNamePart) += name, value);
+  ctx_.rows.put(expiry_order_row_key(due, name), {});
   if (MetaRow hash = key_.meta(); hash.first_due.ms == 0 || due < hash.first_due) {
     hash.first_due = due;
-    save(hash);
+    write_hash_meta(hash);
   }
   return true;
 }
 
 bool FieldExpiries::delete_due(size_t most) {
   MetaRow hash = key_.meta();
-  storage::RowPage page{.prefix = prefix(kByTimePart),
-                        .start_after = time_row(std::exchange(hash.first_due, {}), {}),
+  storage::RowPage page{.prefix = row_prefix(kByTimePart),
+                        .start_after = expiry_order_row_key(std::exchange(hash.first_due, {}), {}),
                         .start_included = true,
                         .rows_max = most + 1};
   std::vector<std::pair<FieldDue, std::string>> due;
@@ -116,11 +116,11 @@ bool FieldExpiries::delete_due(size_t most) {
       if (ElementValue value; decode_element(hash.encoding, row.value, value)) drop_chunks(ctx_, key_, hash, value);
     }
     ctx_.rows.remove(key_.element_key(hash.version, name));
-    ctx_.rows.remove(prefix(kByNamePart) += name);
-    ctx_.rows.remove(time_row(at, name));
+    ctx_.rows.remove(row_prefix(kByNamePart) += name);
+    ctx_.rows.remove(expiry_order_row_key(at, name));
   }
   hash.count -= due.size();
-  save(hash);
+  write_hash_meta(hash);
   if (!due.empty()) announce_deleted_fields(ctx_, key_, "hexpired");
   return complete;
 }

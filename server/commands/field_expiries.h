@@ -42,9 +42,9 @@ class FieldExpiries {
   bool delete_due(size_t most);  // Deletes at most this many expired fields, and the key with its last field.
 
  private:
-  std::string prefix(char part) const;
-  std::string time_row(FieldDue due, std::string_view name) const;
-  void save(const MetaRow& hash);
+  std::string row_prefix(char part) const;
+  std::string expiry_order_row_key(FieldDue due, std::string_view name) const;
+  void write_hash_meta(const MetaRow& hash);
 
   EvalContext& ctx_;
   KeyAccess& key_;

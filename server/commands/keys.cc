@@ -37,7 +37,7 @@ bool has_key_patterns(const CommandSpec& spec, Argv argv) {
   });
 }
 
-bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place) {
+bool sort_patterns_stay_in_slot(const CommandSpec& spec, Argv argv, KeyPlace place) {
   bool stay = true;
   for_each_key_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
     const size_t star = name[0].find('*'), open = name[0].find('{'), close = name[0].find('}', open);

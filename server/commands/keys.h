@@ -39,7 +39,7 @@ std::vector<std::string_view> sort_pattern_prefixes(const CommandSpec& spec, Arg
 // Whether the command is a SORT with a pattern that names keys, or a transaction that has one.
 bool has_key_patterns(const CommandSpec& spec, Argv argv);
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
-bool patterns_stay_in(const CommandSpec& spec, Argv argv, KeyPlace place);
+bool sort_patterns_stay_in_slot(const CommandSpec& spec, Argv argv, KeyPlace place);
 
 // Whether the command may use the other series of a compaction rule, which it does not name. A transaction may if one
 // of its commands may.

@@ -18,12 +18,12 @@ constexpr std::string_view kAbortedReply = "-ABORTED the command of this token h
 constexpr uint64_t kAbortedFingerprint = 0;
 constexpr std::string_view kTokenOfAnotherUser = "NOPERM another user has used this token";
 
-EvalStatus refuse_misplaced(EvalContext& ctx, Argv /*argv*/) {
+EvalStatus refuse_misplaced_token(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: a token stands before the commands of a transaction");
 }
 
 // The commands may have flushed or swapped the database, so its rows are looked up each time.
-Answered find_row_key(EvalContext& ctx, const Token& token, std::string& row_key) {
+Answered resolve_token_row_key(EvalContext& ctx, const Token& token, std::string& row_key) {
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, ctx.database) : std::nullopt) return answered;
   const std::string prefix = prefix_of_key(ctx.keyspace, token.key);
   row_key = sharding::token_row_key(prefix, token.name);
@@ -32,7 +32,7 @@ Answered find_row_key(EvalContext& ctx, const Token& token, std::string& row_key
 
 // Sets `row` to the token's row, or leaves it empty if that is absent or has expired.
 Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, std::optional<TokenRow>& row) {
-  if (const Answered answered = find_row_key(ctx, token, row_key)) return answered;
+  if (const Answered answered = resolve_token_row_key(ctx, token, row_key)) return answered;
   const RowResult stored = ctx.rows.get(row_key);
   if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   if (stored.state == RowState::kAbsent) return std::nullopt;
@@ -44,7 +44,7 @@ Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, 
 
 // The row is written each time, so the reply waits for the durability that is asked now. The first try may have missed
 // that durability.
-EvalStatus answer_from_row(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
+EvalStatus answer_with_stored_reply(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
   // The protocols differ in the shape of some replies, which the bytes do not tell.
   if (row.proto != ctx.reply.proto() && row.fingerprint != kAbortedFingerprint) {
     return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
@@ -96,7 +96,7 @@ Answered recall(EvalContext ctx, const Token& token) {
   if (row->owner != 0 && row->owner != token.owner && !token.reads_any) return fail(ctx, kTokenOfAnotherUser);
   if (row->fingerprint != token.fingerprint && row->fingerprint != kAbortedFingerprint)
     return fail(ctx, "ERR the token has been used for another command; nothing was changed");
-  return answer_from_row(ctx, row_key, *row);
+  return answer_with_stored_reply(ctx, row_key, *row);
 }
 
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
@@ -109,7 +109,7 @@ EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
   if (row && row->owner != 0 && !argv[3].empty() && argv[3] != std::to_string(row->owner))
     return fail(ctx, kTokenOfAnotherUser);
   const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
-  return answer_from_row(ctx, row_key, row.value_or(aborted));
+  return answer_with_stored_reply(ctx, row_key, row.value_or(aborted));
 }
 
 EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
@@ -126,7 +126,7 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
           .encode();
   const size_t end = ctx.reply.size();
   std::string row_key;
-  if (const Answered answered = find_row_key(ctx, token, row_key)) {
+  if (const Answered answered = resolve_token_row_key(ctx, token, row_key)) {
     ctx.reply.buffer().erase(start, end - start);
     return *answered;
   }
@@ -143,7 +143,7 @@ const CommandSpec kSettleForUserCommand = [] {
 }();
 
 const CommandSpec kTokenCommand = [] {
-  CommandSpec spec = internal_command("\001TOKEN", 4, kWrite | kDenyOom, &refuse_misplaced, true);
+  CommandSpec spec = internal_command("\001TOKEN", 4, kWrite | kDenyOom, &refuse_misplaced_token, true);
   spec.last_key = 1;
   return spec;
 }();

@@ -39,8 +39,8 @@ void Coordination::stop_work() {
   exports_.stop();
 }
 
-void Coordination::liveness_changed(NodeId peer, bool met) {
-  if (met) pub_sub_.on_peer_connected(peer);
+void Coordination::liveness_changed(NodeId peer, bool newly_connected) {
+  if (newly_connected) pub_sub_.on_peer_connected(peer);
 }
 
 // Only consistent snapshots send requests directly to a peer. The other parts use Routing, which handles the loss.
@@ -74,7 +74,7 @@ void Coordination::on_slot_map_changed() {
   for (const sharding::LentSlot& lent : directory.slot_map().lent) {
     if (lent.borrower == node_.identity.node) own[lent.slot] = true;
   }
-  hub_.listeners.set_slots(own);
+  hub_.listeners.set_owned_slots(own);
 }
 
 }  // namespace cairn::server

@@ -36,7 +36,7 @@ class Coordination : DataPlanePart {
   void stop() { router_.stop(); }  // Answers the connections that are blocked.
 
   void directory_changed();
-  void liveness_changed(NodeId peer, bool met);
+  void liveness_changed(NodeId peer, bool newly_connected);
   void peer_lost(const PeerLoss& loss);
   void replica_changed(Replica& replica) { size_limits_.apply_limit_to(replica); }  // It is new, or has got a snapshot.
   void replica_removed(RangeId range) { system_rows_.import_watch().forget(range); }

@@ -114,8 +114,8 @@ void AuditLog::write(const Line& line) {
                            {"address", line.address},
                            {"result", line.result},
                            {"count", line.count}};
-  put_bytes_as(object, "user", line.user);
-  put_bytes_as(object, "object", line.object);
+  set_json_text_or_escaped(object, "user", line.user);
+  set_json_text_or_escaped(object, "object", line.object);
   const uint64_t lost = lost_.get();
   if (lost != lost_told_) object["lost"] = lost - lost_told_;
   const std::string text =

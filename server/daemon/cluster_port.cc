@@ -58,14 +58,15 @@ std::vector<uint16_t> ClusterPort::derived_ports() const {
   return ports;
 }
 
-std::string ClusterPort::first_open(const std::vector<uint16_t>& ports, const Listen& listen) const {
+std::string ClusterPort::listen_on_first_free_port(const std::vector<uint16_t>& ports, const Listen& listen) const {
   const auto open =
       std::ranges::find_if(ports, [&](uint16_t port) { return listen(with_port(listen_, port)).has_value(); });
   return open == ports.end() ? std::string() : with_port(advertise_, *open);
 }
 
 Result<std::string> ClusterPort::offer(const Listen& probe) const {
-  if (mode_ != Mode::kNamed) return mode_ == Mode::kDerived ? first_open(derived_ports(), probe) : std::string();
+  if (mode_ != Mode::kNamed)
+    return mode_ == Mode::kDerived ? listen_on_first_free_port(derived_ports(), probe) : std::string();
   CAIRN_TRY_VOID(probe(listen_));
   return advertise_;
 }
@@ -97,7 +98,7 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
                                   [&](uint16_t port) { return port == port_number(own->second.cluster_address); });
   std::erase_if(ports,
                 [&](uint16_t port) { return is_used_by_other_member(directory, self, with_port(advertise_, port)); });
-  const std::string address = first_open(ports, listen);
+  const std::string address = listen_on_first_free_port(ports, listen);
   return address.empty() ? none(LogLevel::kWarn, "all ports that it has tried are taken") : opened(address);
 }
 

@@ -36,7 +36,7 @@ class ClusterPort {
   enum class Mode : uint8_t { kOff, kNamed, kDerived, kBehindNat };
 
   std::vector<uint16_t> derived_ports() const;
-  std::string first_open(const std::vector<uint16_t>& ports, const Listen& listen) const;
+  std::string listen_on_first_free_port(const std::vector<uint16_t>& ports, const Listen& listen) const;
 
   Mode mode_ = Mode::kOff;
   // The addresses of the cluster port if it is configured, or else of the client port.

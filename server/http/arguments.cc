@@ -70,20 +70,20 @@ std::string check_value(const Parameter& parameter, std::string& value) {
   return {};
 }
 
-std::optional<Problem> take_value(const Parameter& parameter, std::string value, RouteCall& call) {
+std::optional<Problem> validate_and_store_parameter(const Parameter& parameter, std::string value, RouteCall& call) {
   if (const std::string why = check_value(parameter, value); !why.empty())
     return wrong_argument(parameter.name, why, parameter.help);
   if (call.parameters.emplace(parameter.name, std::move(value)).second) return std::nullopt;
   return wrong_argument(parameter.name, "is given twice");
 }
 
-std::optional<Problem> read_target(const Route& route, RouteCall& call) {
+std::optional<Problem> parse_path_and_query_parameters(const Route& route, RouteCall& call) {
   const auto take = [&](std::string_view name, std::string_view raw, bool in_path) -> std::optional<Problem> {
     const Parameter* parameter = parameter_of(route, name, in_path);
     if (parameter == nullptr) return unknown_parameter(name);
     std::string value;
     if (!percent_decode(raw, !in_path, value)) return wrong_argument(name, "is not percent-encoded properly");
-    return take_value(*parameter, std::move(value), call);
+    return validate_and_store_parameter(*parameter, std::move(value), call);
   };
   const std::string_view target = call.request.target;
   const size_t mark = target.find('?');
@@ -149,7 +149,7 @@ std::optional<Problem> take_parameters_from_body(const Route& route, RouteCall& 
     // A null is refused: a script whose variable for `dry_run` or `keyspace` is unset must not get the default.
     if (!value || member->is_null())
       return wrong_argument(parameter.name, "must be a string, a number or a boolean", parameter.help);
-    if (auto wrong = take_value(parameter, std::move(*value), call)) return wrong;
+    if (auto wrong = validate_and_store_parameter(parameter, std::move(*value), call)) return wrong;
     call.body.erase(member);
   }
   return std::nullopt;
@@ -217,7 +217,7 @@ bool takes_parameters_in_body(const Route& route) {
 }
 
 std::optional<Problem> read_arguments(const Route& route, RouteCall& call) {
-  if (auto wrong = read_target(route, call)) return wrong;
+  if (auto wrong = parse_path_and_query_parameters(route, call)) return wrong;
   if (auto wrong = read_body(route, call)) return wrong;
   for (const Parameter& parameter : route.parameters) {
     if (parameter.required && !call.parameters.contains(parameter.name))

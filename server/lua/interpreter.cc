@@ -97,8 +97,8 @@ Halt Interpreter::run_metered(Host& host, void (*call)(void*), void* work) {
   return halt;
 }
 
-void Interpreter::enter(Scope scope) {
-  if (scope_ != scope) enter_scope(state_, scope);
+void Interpreter::switch_environment(Scope scope) {
+  if (scope_ != scope) install_scope_globals(state_, scope);
   scope_ = scope;
 }
 
@@ -114,7 +114,7 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   }
   lua_newtable(state_);
   pop_to_slot(state_, kCallbacksSlot);
-  enter(Scope::kLoading);
+  switch_environment(Scope::kLoading);
   run_state.loading = &library;
   const int status = call_with_error_handler(state_, 0);
   run_state.loading = nullptr;
@@ -126,7 +126,8 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   if (library.functions.empty()) return refusal("No functions registered");
   lua_pop(state_, 1);
   push_slot(state_, kCallbacksSlot);
-  count_instructions_of(state_);  // Restart the count, so that the run costs the same as with a cached program.
+  install_instruction_count_hook(
+      state_);  // Restart the count, so that the run costs the same as with a cached program.
   return library;
 }
 
@@ -177,7 +178,7 @@ Result<void> Interpreter::push_program(const Program& program) {
 void Interpreter::run(const Program& program, Words keys, Words arguments, RespWriter& reply) {
   if (const Result<void> pushed = push_program(program); !pushed) return reply.error(pushed.error().message);
   const bool is_script = program.function.empty();
-  enter(is_script ? Scope::kScript : Scope::kFunction);
+  switch_environment(is_script ? Scope::kScript : Scope::kFunction);
   if (is_script) {
     set_script_global(state_, kKeysNameSlot, keys);
     set_script_global(state_, kArgumentsNameSlot, arguments);

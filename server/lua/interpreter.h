@@ -49,7 +49,7 @@ class Interpreter {
   };
 
   Halt run_metered(Host& host, void (*call)(void*), void* work);
-  void enter(Scope scope);
+  void switch_environment(Scope scope);
   Result<const Compiled*> find_or_load(const Program& program, Cache& cache);
   // Pushes the Lua function of the script or library function onto the stack.
   Result<void> push_program(const Program& program);

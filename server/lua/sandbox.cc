@@ -5,7 +5,7 @@
 namespace cairn::server::lua {
 namespace {
 // Pops a table and makes it a read-only field of the table below it.
-void add_read_only(lua_State* state, const char* name) {
+void set_read_only_table_field(lua_State* state, const char* name) {
   make_read_only(state);
   lua_setfield(state, -2, name);
 }
@@ -32,7 +32,7 @@ void install_string_library(lua_State* state) {
   lua_newtable(state);
   lua_getfield(state, globals, "string");
   lua_setfield(state, -2, "__index");
-  add_read_only(state, "__metatable");
+  set_read_only_table_field(state, "__metatable");
   lua_setmetatable(state, -2);
   lua_pop(state, 1);
 }
@@ -46,7 +46,7 @@ void push_common_globals(lua_State* state) {
   install_string_library(state);
   for (const auto& [name, push_library] : kLibraries) {
     push_library(state);
-    add_read_only(state, name);
+    set_read_only_table_field(state, name);
   }
 }
 
@@ -56,7 +56,7 @@ Slot globals_slot(Scope scope) {
 }
 
 // Pops the globals of a scope.
-void finish_scope(lua_State* state, Scope scope) {
+void finalize_scope_globals(lua_State* state, Scope scope) {
   push_redis_library(state, scope);
   if (scope == Scope::kLoading) refuse_unknown_names(state);
   make_read_only(state);
@@ -77,7 +77,7 @@ void build_sandbox(lua_State* state) {
   pop_to_slot(state, kKeysNameSlot);
   lua_pushliteral(state, "ARGV");
   pop_to_slot(state, kArgumentsNameSlot);
-  lua_pushcfunction(state, describe_error);
+  lua_pushcfunction(state, build_error_table_with_location);
   pop_to_slot(state, kErrorHandlerSlot);
 
   // Scripts never see these tables. Single functions are borrowed from them.
@@ -94,16 +94,16 @@ void build_sandbox(lua_State* state) {
   lua_setfield(state, common, "_G");
 
   push_copy(state, common);
-  set_functions(state, {{"__redis__err__handler", describe_error}});
-  finish_scope(state, Scope::kScript);
-  finish_scope(state, Scope::kFunction);
+  set_functions(state, {{"__redis__err__handler", build_error_table_with_location}});
+  finalize_scope_globals(state, Scope::kScript);
+  finalize_scope_globals(state, Scope::kFunction);
   lua_newtable(state);
-  finish_scope(state, Scope::kLoading);
+  finalize_scope_globals(state, Scope::kLoading);
 }
 
-void enter_scope(lua_State* state, Scope scope) {
+void install_scope_globals(lua_State* state, Scope scope) {
   push_slot(state, globals_slot(scope));
-  set_contents(state, LUA_GLOBALSINDEX);
+  set_backing_table(state, LUA_GLOBALSINDEX);
 }
 
 }  // namespace cairn::server::lua

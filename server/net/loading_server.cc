@@ -36,12 +36,13 @@ LoadingServer::LoadingServer(const Clock& clock, Options options)
       sink_(clock, options_.requirepass, options_.parameters, options_.progress, options_.second_password),
       loop_(clock),
       acceptor_(loop_.context()),
-      readiness_(loop_.context(), [this](const Readiness::Event& event) { ready(event); }) {
+      readiness_(loop_.context(), [this](const Readiness::Event& event) { on_socket_ready(event); }) {
   if (options_.prepare_users) options_.prepare_users(sink_.hub().users);
   // CLIENT KILL ends another connection than the one that it came from.
   sink_.hub().output_ready = [this](uint64_t id) {
     loop_.post([this, id] {
-      if (const auto found = connections_.find(id); found != connections_.end()) serve(std::shared_ptr(found->second));
+      if (const auto found = connections_.find(id); found != connections_.end())
+        read_and_answer_commands(std::shared_ptr(found->second));
     });
   };
 }
@@ -70,11 +71,11 @@ Result<void> LoadingServer::start(int listening) {
   if (listening >= 0) CAIRN_TRY_VOID(duplicate_listening_socket(listening));
   update_tls_connection_limit();
   if (options_.tls_acceptor != nullptr)
-    options_.tls_acceptor->on_accepted([this] { loop_.post([this] { take_accepted(); }); });
+    options_.tls_acceptor->on_accepted([this] { loop_.post([this] { adopt_accepted_tls_connections(); }); });
   patient_until_ = clock_.now() + options_.patience;
   loop_.run_after(options_.patience, [this] {
     const auto connections = connections_;
-    for (const auto& [id, connection] : connections) serve(connection);
+    for (const auto& [id, connection] : connections) read_and_answer_commands(connection);
   });
   thread_ = std::thread([this] {
     pthread_setname_np(pthread_self(), "cairn-loading");
@@ -113,7 +114,7 @@ void LoadingServer::accept_next() {
   });
 }
 
-void LoadingServer::take_accepted() {
+void LoadingServer::adopt_accepted_tls_connections() {
   for (AcceptedConnection& accepted : options_.tls_acceptor->take()) {
     if (connections_.size() >= options_.clients_max) {
       refuse_client(accepted.fd, accepted.tls.get());
@@ -146,14 +147,14 @@ void LoadingServer::add(tcp::socket socket, AcceptedConnection accepted) {
   sink_.hub().add(connection->session.session());
 }
 
-void LoadingServer::ready(const Readiness::Event& event) {
+void LoadingServer::on_socket_ready(const Readiness::Event& event) {
   const auto found = connections_.find(event.token);
   if (found == connections_.end()) return;
   const std::shared_ptr<Connection> connection = found->second;
   if (event.gone) return close(*connection);
   connection->readable = connection->readable || event.readable;
   if (event.writable) connection->blocked = false;
-  serve(connection);
+  read_and_answer_commands(connection);
 }
 
 bool LoadingServer::send(Connection& connection) {
@@ -176,7 +177,7 @@ bool LoadingServer::send(Connection& connection) {
   return true;
 }
 
-void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
+void LoadingServer::read_and_answer_commands(const std::shared_ptr<Connection>& connection) {
   LoadingSession& session = connection->session;
   if (connection->fd < 0) return;
   if (session.session().killed()) return close(*connection);
@@ -188,7 +189,7 @@ void LoadingServer::serve(const std::shared_ptr<Connection>& connection) {
       return;
     }
     if (!connection->readable || session.paused() || clock_.now() < patient_until_) return;
-    if (reads == kReadsAtOnce) return loop_.post([this, connection] { serve(connection); });
+    if (reads == kReadsAtOnce) return loop_.post([this, connection] { read_and_answer_commands(connection); });
     std::array<char, 16 * 1024> space;
     const Received got = receive_from_client(connection->fd, connection->tls.get(), space, true);
     // The client has half-closed, and still waits for its replies.

@@ -54,12 +54,12 @@ class LoadingServer {
   struct Connection;
   Result<void> duplicate_listening_socket(int listening);
   void accept_next();
-  void take_accepted();
+  void adopt_accepted_tls_connections();
   void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
   bool send(Connection& connection);  // Returns false if the connection has failed.
   void update_tls_connection_limit();
-  void ready(const Readiness::Event& event);
-  void serve(const std::shared_ptr<Connection>& connection);
+  void on_socket_ready(const Readiness::Event& event);
+  void read_and_answer_commands(const std::shared_ptr<Connection>& connection);
   void close(Connection& connection);
 
   const Clock& clock_;

@@ -143,7 +143,7 @@ Result<void> SocketSet::open(size_t threads) {
     const auto worker = std::make_shared<Worker>();
     worker->thread.emplace([this, weak = std::weak_ptr(worker)] {
       loop_.post([this, weak] {
-        if (const auto woken = weak.lock()) collect(*woken);
+        if (const auto woken = weak.lock()) dispatch_worker_reports(*woken);
       });
     });
     CAIRN_TRY_VOID(worker->thread->start(number));
@@ -190,7 +190,7 @@ std::vector<SocketSet::ThreadLoad> SocketSet::thread_loads() const {
 
 // Takes the completed sends of all threads first, so that a command such as CLIENT LIST does not count output that was
 // already sent.
-void SocketSet::collect(Worker& worker) {
+void SocketSet::dispatch_worker_reports(Worker& worker) {
   (void)collect_sent();
   worker.thread->reports().take(reports_);
   dispatch_reports();

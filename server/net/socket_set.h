@@ -47,7 +47,7 @@ class SocketSet {
  private:
   struct Worker;
   class RemoteSocket;
-  void collect(Worker& worker);
+  void dispatch_worker_reports(Worker& worker);
   void dispatch_reports();
   void dispatch(SocketReport& report);
 

@@ -64,12 +64,12 @@ void SocketThread::run() {
     last_turn = stopping_;  // Read the flag before the requests, so that none is missed at shutdown.
     requests_.take(requests);
     // Reads come first, so that the range loop evaluates commands while this thread sends.
-    for (const Readiness::Event& event : events) ready(event);
+    for (const Readiness::Event& event : events) on_socket_ready(event);
     read_queued();
-    publish();
+    publish_report_batch();
     for (SocketRequest& request : requests) carry_out(request);
     requests.clear();
-    publish();
+    publish_report_batch();
   }
   sockets_.clear();
 }
@@ -102,7 +102,7 @@ void SocketThread::add(uint64_t token, std::unique_ptr<DirectSocket> socket) {
   Entry& entry = sockets_[token];
   entry.socket = std::move(socket);
   if (add_to_epoll(epoll_, entry.socket->fd(), token)) return queue_read(token, entry);
-  report({token, Readiness::Event{.token = token, .gone = true}}, true);
+  add_report_to_batch({token, Readiness::Event{.token = token, .gone = true}}, true);
 }
 
 void SocketThread::send(uint64_t token, Entry& entry, SocketRequest::Send request) {
@@ -116,16 +116,16 @@ void SocketThread::send(uint64_t token, Entry& entry, SocketRequest::Send reques
   result.complete = result.complete && !request.partial;
   entry.sent += result.bytes;
   entry.awaits_room = result.sent == Sent::kNoRoom;
-  report({token, result}, !result.complete);
+  add_report_to_batch({token, result}, !result.complete);
 }
 
-void SocketThread::ready(const Readiness::Event& event) {
+void SocketThread::on_socket_ready(const Readiness::Event& event) {
   const auto found = sockets_.find(event.token);
   if (found == sockets_.end()) return;  // The event is a wake-up.
   Entry& entry = found->second;
   const bool has_room = event.writable && std::exchange(entry.awaits_room, false);
   const bool hangs_up = event.hangup && !std::exchange(entry.hangup, true);
-  if (has_room || hangs_up || event.gone) report({event.token, event}, true);
+  if (has_room || hangs_up || event.gone) add_report_to_batch({event.token, event}, true);
   if (!event.readable || event.gone) return;
   entry.readable = true;
   queue_read(event.token, entry);
@@ -153,17 +153,17 @@ void SocketThread::read(uint64_t token, Entry& entry) {
   entry.input_ended = got.next == Next::kEnd || got.next == Next::kFailed;
   if (got.bytes > 0 || entry.input_ended) {
     entry.credit -= static_cast<int64_t>(got.bytes + kInputOverhead);
-    report({token, SocketReport::Input{std::string(input_.data(), got.bytes), got.next}}, true);
+    add_report_to_batch({token, SocketReport::Input{std::string(input_.data(), got.bytes), got.next}}, true);
   }
   queue_read(token, entry);
 }
 
-void SocketThread::report(SocketReport report, bool urgent) {
+void SocketThread::add_report_to_batch(SocketReport report, bool urgent) {
   batch_.push_back(std::move(report));
   batch_is_urgent_ = batch_is_urgent_ || urgent;
 }
 
-void SocketThread::publish() {
+void SocketThread::publish_report_batch() {
   if (batch_.empty() && !batch_is_urgent_) return;
   if (reports_.put(batch_, std::exchange(batch_is_urgent_, false))) wake_();
 }

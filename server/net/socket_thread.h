@@ -91,12 +91,12 @@ class SocketThread {
   void carry_out(SocketRequest& request);
   void add(uint64_t token, std::unique_ptr<DirectSocket> socket);
   void send(uint64_t token, Entry& entry, SocketRequest::Send request);
-  void ready(const Readiness::Event& event);
+  void on_socket_ready(const Readiness::Event& event);
   void queue_read(uint64_t token, Entry& entry);
   void read_queued();
   void read(uint64_t token, Entry& entry);
-  void report(SocketReport report, bool urgent);
-  void publish();
+  void add_report_to_batch(SocketReport report, bool urgent);
+  void publish_report_batch();
 
   // Both threads use these members.
   const std::function<void()> wake_;

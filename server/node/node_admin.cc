@@ -36,8 +36,9 @@ std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   const NodeFacts* facts = health_.facts(node);
-  return {state_.has_room(node, now()), health_.clock_ms(node), facts != nullptr ? std::optional(*facts) : std::nullopt,
-          health_.tls(node), health_.longest_report_interval()};
+  return {state_.has_room(node, now()), health_.clock_offset_ms(node),
+          facts != nullptr ? std::optional(*facts) : std::nullopt, health_.tls(node),
+          health_.longest_report_interval()};
 }
 
 const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
@@ -110,7 +111,7 @@ std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const {
 }
 
 void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
-  data_plane_.reports().gather(range, std::move(done));
+  data_plane_.reports().gather_range_reports(range, std::move(done));
 }
 
 DataPlaneFacts NodeAdmin::data_plane_facts() const {
@@ -210,7 +211,7 @@ void NodeAdmin::request(const Request& request, bool dry_run, std::function<void
       });
 }
 
-Result<DirectoryChange> NodeAdmin::preview(const Request& request) const {
+Result<DirectoryChange> NodeAdmin::plan_request_without_applying(const Request& request) const {
   return plan_operator_request(request, planner_.facts());
 }
 
@@ -231,8 +232,8 @@ void NodeAdmin::await_prefix_rules(std::function<void()> done) {
   });
 }
 
-void NodeAdmin::walk(KeyspaceId keyspace, const std::vector<std::string>& words,
-                     std::function<void(Result<Elements>)> done) {
+void NodeAdmin::run_key_range_command(KeyspaceId keyspace, const std::vector<std::string>& words,
+                                      std::function<void(Result<Elements>)> done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   data_plane_.router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(error_in(reply));

@@ -137,7 +137,7 @@ class NodeAdmin : NodePart {
   TransactionFacts transactions() const;
   // Records which intents (prepared writes of undecided transactions) exist now. The age of an intent counts from the
   // first call that has seen it.
-  void watch_intents();
+  void track_open_intent_ages();
 
   // ---- requests ----
   void set_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
@@ -155,14 +155,15 @@ class NodeAdmin : NodePart {
   // Cancels a job, but for a scrub. `done` gets a reply as from request().
   void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
-  Result<DirectoryChange> preview(const Request& request) const;
+  Result<DirectoryChange> plan_request_without_applying(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
   // `done` runs when no prefix rule is still being set up and all nodes know the result, or after some seconds.
   void await_prefix_rules(std::function<void()> done);
   // Runs CAIRN.RANGE, whose arguments must be valid. `done` gets the elements of its reply, which are valid during that
   // call.
   using Elements = std::vector<std::optional<std::string_view>>;
-  void walk(KeyspaceId keyspace, const std::vector<std::string>& words, std::function<void(Result<Elements>)> done);
+  void run_key_range_command(KeyspaceId keyspace, const std::vector<std::string>& words,
+                             std::function<void(Result<Elements>)> done);
   TimeSeriesCommandRunner& series();
   AdminCommandRunner& admin_commands();
   bool has_password() const;  // Whether `requirepass` sets a password for clients.
@@ -186,7 +187,7 @@ class NodeAdmin : NodePart {
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;
   JobHistory job_history_;
-  // When watch_intents() first saw the prepared writes of each undecided transaction, by transaction id.
+  // When track_open_intent_ages() first saw the prepared writes of each undecided transaction, by transaction id.
   std::map<std::string, Instant> intents_seen_;
 };
 

@@ -54,7 +54,7 @@ TransactionFacts NodeAdmin::transactions() const {
   return facts;
 }
 
-void NodeAdmin::watch_intents() {
+void NodeAdmin::track_open_intent_ages() {
   std::map<std::string, Instant> open;
   each_led_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
     const auto seen = intents_seen_.find(id);

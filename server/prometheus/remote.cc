@@ -37,7 +37,7 @@ Error invalid_remote_request(std::string text) { return {ErrorCode::kInvalidArgu
 
 template <class T, class Decode>
 Result<T> decode_body(std::string_view body, Decode decode) {
-  CAIRN_TRY_VOID(unpacked_bytes(body));
+  CAIRN_TRY_VOID(uncompressed_body_size(body));
   std::string message;
   if (!snappy::Uncompress(body.data(), body.size(), &message))
     return invalid_remote_request("the body is not in snappy's block format");
@@ -281,7 +281,7 @@ void write_series(pbf_writer out, const series::Labels& labels, const std::vecto
 }
 }  // namespace
 
-Result<size_t> unpacked_bytes(std::string_view body) {
+Result<size_t> uncompressed_body_size(std::string_view body) {
   size_t bytes = 0;
   if (!snappy::GetUncompressedLength(body.data(), body.size(), &bytes))
     return invalid_remote_request("the body is not in snappy's block format");

@@ -15,7 +15,7 @@
 namespace cairn::server::prometheus {
 
 // Returns the uncompressed size of a body without decompressing it. It fails if the body is no snappy, or above 32 MiB.
-Result<size_t> unpacked_bytes(std::string_view body);
+Result<size_t> uncompressed_body_size(std::string_view body);
 
 struct WriteRequest {
   std::vector<series::SampleBatch> sample_batches;  // one for each series, sorted by slot

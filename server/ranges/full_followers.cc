@@ -30,14 +30,16 @@ void FullFollowers::tick(Instant now) {
     if (range == kSystemRange || replica->convergent() || !replica->leads()) continue;
     for (const consensus::PeerStatus& peer : replica->core().status().peers) {
       const Key key{range, peer.member.node};
-      if (peer.voter && is_disk_full(key, now)) take_next_step(*replica, peer, copies_[key] = before[key], now);
+      if (peer.voter && is_disk_full(key, now))
+        prepare_or_offer_snapshot(*replica, peer, copies_[key] = before[key], now);
     }
   }
 }
 
 // Invariant: the leader has applied an entry that the follower lacks before it offers a snapshot. So a majority without
 // the follower has in its logs all that the follower has applied.
-void FullFollowers::take_next_step(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now) {
+void FullFollowers::prepare_or_offer_snapshot(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy,
+                                              Instant now) {
   const Key key{replica.range(), peer.member.node};
   if (compacting_ == key.first || snapshots_.is_under_way(key.first, key.second)) return;
   storage::Tablet& tablet = replica.tablet();

@@ -28,7 +28,7 @@ class FullFollowers : DataPlanePart {
   using Key = std::pair<RangeId, NodeId>;
 
   bool is_disk_full(const Key& key, Instant now) const;
-  void take_next_step(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now);
+  void prepare_or_offer_snapshot(Replica& replica, const consensus::PeerStatus& peer, StaleCopy& copy, Instant now);
 
   NodeStorage& storage_;
   Ranges& ranges_;

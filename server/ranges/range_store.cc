@@ -119,9 +119,9 @@ void RangeStore::stop() {
 
 // ---- peers ----
 
-void RangeStore::liveness_changed(NodeId peer, bool met) {
+void RangeStore::liveness_changed(NodeId peer, bool newly_connected) {
   ranges_.stir();
-  convergent_.liveness_changed(peer, met);
+  convergent_.liveness_changed(peer, newly_connected);
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 

@@ -44,7 +44,7 @@ class RangeStore : DataPlanePart {
   void apply_keyspace_settings();  // Gives each tablet the strategy, compression and retention of its keyspace.
   void directory_changed();        // Makes the replicas match the directory. Call apply_keyspace_settings() first.
   void flush_system_range();
-  void liveness_changed(NodeId peer, bool met);
+  void liveness_changed(NodeId peer, bool newly_connected);
   void peer_lost(const PeerLoss& loss);
   bool owes_peers() { return convergent_.owes_peers(); }
 

@@ -139,7 +139,7 @@ Replica* Ranges::find_message_recipient(NodeId from, const ConsensusFrame& frame
 }
 
 // Tells the replica which members were removed. It may lag so far that it still follows one of them.
-void Ranges::forget_removed(Replica& replica) {
+void Ranges::notify_of_removed_members(Replica& replica) {
   const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
   if (row == nullptr || row->serial == 0 || replica.convergent()) return;
   std::map<NodeId, ReplicaId> newest;
@@ -156,8 +156,8 @@ void Ranges::forget_removed(Replica& replica) {
 
 // ---- replicas that come ----
 
-std::unique_ptr<consensus::ReplicatedLog> Ranges::make_core(const sharding::RangeDescriptor& range, ReplicaId id,
-                                                            consensus::RecoveredState state) {
+std::unique_ptr<consensus::ReplicatedLog> Ranges::make_consensus_core(const sharding::RangeDescriptor& range,
+                                                                      ReplicaId id, consensus::RecoveredState state) {
   consensus::RaftOptions raft = node_.options.raft;
   // After a restart, lease promises of the previous process may still be valid, so the replica waits before it votes. A
   // new data directory has made none.
@@ -174,7 +174,7 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
                      storage::Tablet& tablet) {
   state.damaged = tablet.stats().corrupt;
   if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
-  auto core = make_core(range, id, std::move(state));
+  auto core = make_consensus_core(range, id, std::move(state));
   Replica::Options options = node_.options.replica;
   // The system range applies each entry at once and whole. Otherwise a FLUSHALL could see only half of the ranges.
   if (range.id == kSystemRange) options.applied_at_once_max = options.applied_whole_max = ~uint64_t{0};
@@ -406,7 +406,7 @@ void Ranges::reconcile() {
   std::vector<RangeId> needless;
   for (const auto& [id, replica] : replicas_) {
     if (!is_obsolete(*replica)) {
-      forget_removed(*replica);
+      notify_of_removed_members(*replica);
     } else if (replica->applier().changes_tablet()) {
       reconciled_ = 0;
     } else {

@@ -119,8 +119,8 @@ class Ranges : DataPlanePart {
   Result<void> recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
 
   // ranges.cc
-  std::unique_ptr<consensus::ReplicatedLog> make_core(const sharding::RangeDescriptor& range, ReplicaId id,
-                                                      consensus::RecoveredState state);
+  std::unique_ptr<consensus::ReplicatedLog> make_consensus_core(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                                consensus::RecoveredState state);
   Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
                storage::Tablet& tablet);
   void reset_state_after_log_loss(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
@@ -131,7 +131,7 @@ class Ranges : DataPlanePart {
   void campaign(RangeId range, Instant until);
   bool is_replaced(const Replica& replica) const;
   bool is_obsolete(const Replica& replica) const;
-  void forget_removed(Replica& replica);
+  void notify_of_removed_members(Replica& replica);
   bool needs_ticks(const Replica& replica) const;
   void destroy_all(std::span<const RangeId> ranges);
   void drop_tablets();

@@ -40,7 +40,7 @@ void ReplicaRepairs::tick() {
     ask_at = at + kRepairPause;
     snapshots_.ask(*replica, replica->core().leader());
   }
-  for (const Replica* replica : ranges_.replicas_to_tick()) watch(*replica);
+  for (const Replica* replica : ranges_.replicas_to_tick()) check_replica_for_damage(*replica);
   if ((log_damaged || !manifests_.empty()) && all_repaired()) remove_leftovers();
 }
 
@@ -56,7 +56,7 @@ void ReplicaRepairs::forget(RangeId range) {
   hopeless_.erase(range);
 }
 
-void ReplicaRepairs::watch(const Replica& replica) {
+void ReplicaRepairs::check_replica_for_damage(const Replica& replica) {
   const auto& core = replica.core();
   // If the log was lost too, the corruption was found before the replica existed, so it is reported here.
   if (core.damaged() && asked_.try_emplace(replica.range(), 0).second) {

@@ -40,7 +40,7 @@ class ReplicaRepairs : DataPlanePart {
   void count_repaired(RangeId range);
 
  private:
-  void watch(const Replica& replica);
+  void check_replica_for_damage(const Replica& replica);
   bool all_repaired() const;
   void remove_leftovers();
 

@@ -153,7 +153,7 @@ std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
   if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";
-  if (!replica->applier().may_install(begin.position)) return "this replica is already up to date";
+  if (!replica->applier().may_install_snapshot(begin.position)) return "this replica is already up to date";
   if (!consensus::Configuration::decode(begin.configuration)) return "its configuration is malformed";
   return "";
 }
@@ -227,7 +227,7 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
   if (own_bytes > 0 && is_dispensable(replica, node_) && gains &&
-      storage_.store().space()->give_up(
+      storage_.store().space()->discard_tablet_data(
           range, "this stale replica was dropped to free space for a snapshot on the full disk")) {
     replica.step(consensus::Damaged{});
     text += ", so the stale replica is dropped to free space for the next one";
@@ -317,7 +317,7 @@ void Snapshots::received_all(uint64_t key) {
   Incoming& incoming = incoming_.at(key);
   const SnapshotBeginFrame& begin = incoming.begin;
   Replica* replica = ranges_.find(begin.range);
-  if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install(begin.position))
+  if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install_snapshot(begin.position))
     return end_incoming(key, why_refused(begin));
   incoming.installing = true;
   incoming.claim.set(0);

@@ -20,7 +20,7 @@ storage::Reshape::Child child_of(const sharding::RangeDescriptor& range) {
   return child;
 }
 
-storage::RowSum keys_of_parent(Ranges& ranges, Replica& parent) {
+storage::RowSum key_counts_of_parent(Ranges& ranges, Replica& parent) {
   const auto inherited = ranges.inherited_keys().find(parent.range());
   const bool is_uncounted =
       inherited != ranges.inherited_keys().end() && inherited->second.generation == parent.shape().generation;
@@ -44,7 +44,7 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
     ranges_.record_descriptor_in_log(right);
   }
   auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
-                                    keys = keys_of_parent(ranges_, parent)](const Result<void>& result) {
+                                    keys = key_counts_of_parent(ranges_, parent)](const Result<void>& result) {
     parent.applier().end_reshape();
     if (!result) {
       return loop_.note(LogLevel::kError, parent.range(),
@@ -83,17 +83,17 @@ bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor&
   ranges_.record_descriptor_in_log(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
-  const storage::RowSum keys = keys_of_parent(ranges_, *parents[0]) + keys_of_parent(ranges_, *parents[1]);
+  const storage::RowSum keys = key_counts_of_parent(ranges_, *parents[0]) + key_counts_of_parent(ranges_, *parents[1]);
   storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
     storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {
       if (result) ranges_.inherited_keys()[row.id] = {row.generation, keys};
-      merged(row, result);
+      on_local_merge_finished(row, result);
     }));
   }));
   return true;
 }
 
-void SplitsAndMerges::merged(const sharding::RangeDescriptor& row, const Result<void>& result) {
+void SplitsAndMerges::on_local_merge_finished(const sharding::RangeDescriptor& row, const Result<void>& result) {
   CAIRN_ASSERT_MSG(merges_.contains(row.id), "a merge is known until it ends");
   const RangeId left = row.made_from[0].first, right = row.made_from[1].first;
   if (result) {

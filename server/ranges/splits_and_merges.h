@@ -20,7 +20,7 @@ class SplitsAndMerges : DataPlanePart {
   bool try_create_by_local_merge(const sharding::RangeDescriptor& row);
 
  private:
-  void merged(const sharding::RangeDescriptor& row, const Result<void>& result);
+  void on_local_merge_finished(const sharding::RangeDescriptor& row, const Result<void>& result);
 
   enum class Merge : uint8_t { kUnderWay, kDamaged };
   NodeStorage& storage_;

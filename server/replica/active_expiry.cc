@@ -23,7 +23,7 @@ bool ActiveExpiry::delete_due_keys(size_t keys_max) {
   // continues while the local disk is full, because it frees space.
   if (due.empty() && replica_.retention.ms != 0 && !replica_.copies_full &&
       batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
-    batches_.propose_time();
+    batches_.propose_timestamp_entry();
   if (due.empty()) return more;
   if (batches_.feed().throttles_expiry_and_eviction()) return true;
   const DueKeys::Batch batch = due.next_batch();

@@ -76,9 +76,9 @@ void evaluate_with_memory_retries(ReplicaHost& host, const ReplyTarget& target,
       command->reply() = error_reply(command->counted_memory().refuse());
       done(command);
     };
-    memory.budget().await_turn(memory.wanted_bytes(), host.loop().unless_stopped(start));
+    memory.budget().queue_for_command_memory(memory.wanted_bytes(), host.loop().unless_stopped(start));
   };
-  host.loop().run_long_command([command] { command->step(); }, evaluated);
+  host.loop().run_long_command([command] { command->evaluate_and_prepare_next_piece(); }, evaluated);
 }
 }  // namespace
 
@@ -105,7 +105,8 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
   if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
     // The background thread reads only the tablet, so the earlier writes have to be applied first.
-    return batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
+    return batches_.after(batches_.newest(),
+                          runner_.with_waiting(waiting.id, this, &BackgroundCommands::pin_rows_and_evaluate));
   }
   Validated& validated = validated_[waiting.id];
   validated.is_script = runs_scripts(waiting);
@@ -115,7 +116,7 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
     waiting.state.turn = {};  // Release the reserved memory, which the earlier command may be waiting for.
     return queues_.wait_behind(waiting, *earlier);
   }
-  if (!validated.is_script) return begin_run(waiting);
+  if (!validated.is_script) return begin_validated_run(waiting);
   waiting.waits_for = WaitsFor::kScriptThread;
   replica_.loop.await_script_thread([this, alive = life_.watch(), id = waiting.id](ScriptThread thread) {
     WaitingCommand* admitted = alive.expired() ? nullptr : queues_.find(id);
@@ -123,12 +124,13 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
     admitted->waits_for = WaitsFor::kBackground;
     validated_.at(id).thread = std::move(thread);
     replica_.touch();
-    begin_run(*admitted);
+    begin_validated_run(*admitted);
   });
 }
 
-// The rows that start() pins are those that the range has after all effects evaluated up to now, and no others.
-void BackgroundCommands::begin_run(WaitingCommand& waiting) {
+// The rows that pin_rows_and_evaluate() pins are those that the range has after all effects evaluated up to now, and no
+// others.
+void BackgroundCommands::begin_validated_run(WaitingCommand& waiting) {
   Validated& validated = validated_.at(waiting.id);
   CAIRN_ASSERT(validated.run == 0);
   validated.run = written_.begin_run();
@@ -140,10 +142,10 @@ void BackgroundCommands::begin_run(WaitingCommand& waiting) {
     runner_.participant().set_write_holder(waiting.id);
     replica_.metrics.write_holds.add_owned();
   }
-  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::start));
+  batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::pin_rows_and_evaluate));
 }
 
-void BackgroundCommands::end_run(const WaitingCommand& waiting) {
+void BackgroundCommands::end_validated_run(const WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || validated->run == 0) return;
   validated->earlier_runs = validated->run_time(replica_.loop.now());
@@ -158,7 +160,7 @@ void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
   for (const uint64_t id : std::exchange(behind_hold_, {})) ready_.push_back(id);
 }
 
-void BackgroundCommands::start(WaitingCommand& waiting) {
+void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
   // A FLUSHDB or SWAPDB has come in between, and may not be applied yet.
   if (runner_.is_outdated(waiting)) return runner_.start_again(waiting);
@@ -190,7 +192,7 @@ void BackgroundCommands::start(WaitingCommand& waiting) {
   if (waiting.only_reads && (validated == nullptr || validated->pin_is_complete) &&
       replica_.free_reads < kFreeReadsMax && replica_.may_read_by_lease(replica_.loop.now()))
     return read_without_holding_keys(waiting);
-  step(waiting);
+  run_background_step(waiting);
 }
 
 // Runs a long read without holding its keys. The lease was valid when the rows were pinned, so the reply is
@@ -213,8 +215,8 @@ void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
   runner_.finish(waiting);
 }
 
-void BackgroundCommands::step(WaitingCommand& waiting) {
-  Task work = [command = waiting.detached] { command->step(); };
+void BackgroundCommands::run_background_step(WaitingCommand& waiting) {
+  Task work = [command = waiting.detached] { command->evaluate_and_prepare_next_piece(); };
   Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::on_step_done);
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !validated->thread)
@@ -233,12 +235,12 @@ void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   if (command.counted_memory().must_wait()) {
     const uint64_t bytes = command.counted_memory().wanted_bytes();
     // A command that waits for memory must neither occupy a thread nor block the range's writes.
-    if (validated != nullptr) discard(waiting);
+    if (validated != nullptr) discard_evaluation(waiting);
     return runner_.await_memory(waiting, bytes);
   }
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
-  if (!(validated != nullptr ? validate_used_keys(waiting, *validated) : holds_all_used_keys(waiting))) return;
+  if (!(validated != nullptr ? validate_used_keys(waiting, *validated) : verify_keys_held_or_restart(waiting))) return;
   if (command.leader_wanted() || must_block_on_loop(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
@@ -247,8 +249,8 @@ void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   replica_.touch();
 }
 
-void BackgroundCommands::discard(WaitingCommand& waiting) {
-  end_run(waiting);
+void BackgroundCommands::discard_evaluation(WaitingCommand& waiting) {
+  end_validated_run(waiting);
   if (!waiting.detached) return;
   waiting.maps_databases = false;
   runner_.write_stager().abandon(waiting);
@@ -258,7 +260,7 @@ void BackgroundCommands::discard(WaitingCommand& waiting) {
 }
 
 void BackgroundCommands::end(WaitingCommand& waiting) {
-  discard(waiting);
+  discard_evaluation(waiting);
   validated_.erase(waiting.id);
 }
 
@@ -274,13 +276,13 @@ void BackgroundCommands::record_staged_write(std::string_view rows_prefix) {
 void BackgroundCommands::propose_ready() {
   for (; !ready_.empty(); ready_.pop_front()) {
     WaitingCommand* waiting = queues_.find(ready_.front());
-    if (waiting != nullptr && !propose(*waiting)) return;
+    if (waiting != nullptr && !try_propose_effects(*waiting)) return;
   }
 }
 
 // Proposes the effects of a finished evaluation. False: try again later, because the log is full or a consistent
 // snapshot has locked the range.
-bool BackgroundCommands::propose(WaitingCommand& waiting) {
+bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (runner_.is_outdated(waiting)) {
     runner_.start_again(waiting);
@@ -298,7 +300,7 @@ bool BackgroundCommands::propose(WaitingCommand& waiting) {
     if (call.place.needs_all_keys) count_if_crossing(replica_.load, call, command.has_crossed_slots(), {});
     const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices()) ==
                                        ReplyDelivery::kWritten;
-    at_once ? runner_.answer(waiting, bytes) : runner_.finish(waiting);
+    at_once ? runner_.reply_and_finish(waiting, bytes) : runner_.finish(waiting);
     return true;
   }
   if (const uint64_t holder = runner_.participant().write_holder(); holder != 0 && holder != waiting.id) {
@@ -385,7 +387,7 @@ bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
 
 // False: a time series compaction rule has led the command to a key that it had neither held nor pinned, so it runs
 // again with that key.
-bool BackgroundCommands::holds_all_used_keys(WaitingCommand& waiting) {
+bool BackgroundCommands::verify_keys_held_or_restart(WaitingCommand& waiting) {
   const KeyNames keys = waiting.detached->take_used_keys();
   if (std::ranges::includes(waiting.partners, keys)) return true;
   waiting.partners.insert(keys.begin(), keys.end());
@@ -406,7 +408,7 @@ size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
   }
   // In reverse order, so that removing one script does not start another that is about to be killed.
   for (const uint64_t id : std::views::reverse(ids)) {
-    if (WaitingCommand* waiting = queues_.find(id)) runner_.answer(*waiting, reply);
+    if (WaitingCommand* waiting = queues_.find(id)) runner_.reply_and_finish(*waiting, reply);
   }
   return ids.size();
 }

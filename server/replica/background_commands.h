@@ -27,8 +27,8 @@ class BackgroundCommands {
   bool is_too_large_for_loop(const CommandCall& call) const;  // True: the command has too many arguments for the loop.
   void detach(WaitingCommand& waiting);  // Begins the background evaluation, once all earlier effects are applied.
   // Has a background thread evaluate the command, or prepare the next part of its large result for the log.
-  void step(WaitingCommand& waiting);
-  void discard(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
+  void run_background_step(WaitingCommand& waiting);
+  void discard_evaluation(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
   void end(WaitingCommand& waiting);
   bool has_ready() const { return !ready_.empty(); }
   void propose_ready();
@@ -64,16 +64,16 @@ class BackgroundCommands {
   };
 
   Validated* find_validated(const WaitingCommand& waiting);
-  void begin_run(WaitingCommand& waiting);
-  void end_run(const WaitingCommand& waiting);
+  void begin_validated_run(WaitingCommand& waiting);
+  void end_validated_run(const WaitingCommand& waiting);
   void end_write_hold(const WaitingCommand& waiting);
-  void start(WaitingCommand& waiting);
+  void pin_rows_and_evaluate(WaitingCommand& waiting);
   void read_without_holding_keys(WaitingCommand& waiting);
   void on_step_done(WaitingCommand& waiting);
   bool validate_used_keys(WaitingCommand& waiting, Validated& validated);
   bool validate_listing(WaitingCommand& waiting);
-  bool holds_all_used_keys(WaitingCommand& waiting);
-  bool propose(WaitingCommand& waiting);
+  bool verify_keys_held_or_restart(WaitingCommand& waiting);
+  bool try_propose_effects(WaitingCommand& waiting);
 
   ReplicaState& replica_;
   CommandRunner& runner_;

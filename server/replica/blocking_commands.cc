@@ -26,7 +26,7 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
   };
   auto attempt = Attempt::parse(call.argv);
   if (!attempt) return answer(error_reply(kMalformedAttempt));
-  if (call.spec == &kWakeCommand) return evaluate_wake(runner, call, *attempt, waiting);
+  if (call.spec == &kWakeCommand) return evaluate_for_woken_client(runner, call, *attempt, waiting);
   BlockingTicket& ticket = attempt->ticket;
   const Receipt* receipt = replica_.receipts.find(ticket.client);
   if (receipt != nullptr && receipt->command == ticket.command) {
@@ -90,8 +90,8 @@ ReplyDelivery BlockingCommands::add_waiter(const CommandCall& call, const Attemp
 
 // Checks one key for a woken client. `call` is internal, and its result becomes the reply to the client's waiting
 // attempt.
-ReplyDelivery BlockingCommands::evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
-                                              WaitingCommand* waiting) {
+ReplyDelivery BlockingCommands::evaluate_for_woken_client(CommandRunner& runner, const CommandCall& call,
+                                                          const Attempt& wake, WaitingCommand* waiting) {
   Waiter* waiter = waiters_.find(wake.ticket.client);
   if (waiter == nullptr || waiter->ticket.command != wake.ticket.command) return ReplyDelivery::kDeferred;
   std::string text;
@@ -160,7 +160,7 @@ void BlockingCommands::dismiss(NodeId node) {
   if (waiters_.has_work()) replica_.touch();
 }
 
-void BlockingCommands::expire() {
+void BlockingCommands::expire_waiters() {
   waiters_.expire(replica_.loop.now(), replica_.tablet.applied().index);
   if (waiters_.has_work()) replica_.touch();
 }

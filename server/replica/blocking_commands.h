@@ -32,12 +32,12 @@ class BlockingCommands {
   // The runner calls this while a long script holds all writes, because `call` itself may then wait for a long time.
   void withdraw_early(const CommandCall& call);
   void dismiss(NodeId node);  // Removes the waiters of a node that is lost.
-  void expire();              // Removes the waiters whose nodes have not renewed them in time.
+  void expire_waiters();      // Removes the waiters whose nodes have not renewed them in time.
   void answer_dismissed();    // Tells the nodes of removed waiters to try again.
 
  private:
-  ReplyDelivery evaluate_wake(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
-                              WaitingCommand* waiting);
+  ReplyDelivery evaluate_for_woken_client(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
+                                          WaitingCommand* waiting);
   using Keys = BlockedClientQueues::Keys;
 
   ReplyDelivery add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply);

@@ -153,26 +153,27 @@ void CommandRunner::start_again_later(WaitingCommand& waiting) {
 void CommandRunner::await_memory(WaitingCommand& waiting, uint64_t bytes) {
   waiting.waits_for = WaitsFor::kMemoryBudget;
   replica_.trace_wait(waiting.command.target(), "space in the memory budget");
-  evaluator_.memory().budget().await_turn(bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
-    WaitingCommand* admitted = queues_.find(id);
-    if (admitted == nullptr) return;
-    replica_.touch();
-    if (turn.bytes() == 0) return answer(*admitted, error_reply(evaluator_.memory().refuse()));
-    if (admitted->detached) {
-      admitted->waits_for = WaitsFor::kBackground;
-      admitted->detached = admitted->detached->again(std::move(turn));
-      return background_.step(*admitted);
-    }
-    admitted->state.turn = std::move(turn);
-    start_again(*admitted);
-  }));
+  evaluator_.memory().budget().queue_for_command_memory(
+      bytes, life_.guard([this, id = waiting.id](MemoryReservation turn) {
+        WaitingCommand* admitted = queues_.find(id);
+        if (admitted == nullptr) return;
+        replica_.touch();
+        if (turn.bytes() == 0) return reply_and_finish(*admitted, error_reply(evaluator_.memory().refuse()));
+        if (admitted->detached) {
+          admitted->waits_for = WaitsFor::kBackground;
+          admitted->detached = admitted->detached->again(std::move(turn));
+          return background_.run_background_step(*admitted);
+        }
+        admitted->state.turn = std::move(turn);
+        start_again(*admitted);
+      }));
 }
 
 void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {
   // A replica with corrupt files is about to give up its leadership, and the next leader will run the command.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && replica_.core().configuration().voters.size() > 1) return;
-  answer(waiting, read_error_reply(error));
+  reply_and_finish(waiting, read_error_reply(error));
 }
 
 std::string read_error_reply(const Error& error) {
@@ -182,7 +183,7 @@ std::string read_error_reply(const Error& error) {
 // Runs the command again, as soon as no earlier command holds one of its keys.
 void CommandRunner::start_again(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "a command whose effects are in the log would run again");
-  background_.discard(waiting);
+  background_.discard_evaluation(waiting);
   waiting.waits_for = WaitsFor::kNothing;
   queues_.make_ready(waiting.id);
   run_ready();
@@ -247,7 +248,7 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   RespWriter reply(bytes, call.proto);
   const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
   if (ended()) return;
-  if (replied) return answer(waiting, bytes);
+  if (replied) return reply_and_finish(waiting, bytes);
   if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
 }
 
@@ -270,7 +271,7 @@ void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
 }
 
 void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
-  answer(waiting, error_reply(error_for(no_room(replica_))));
+  reply_and_finish(waiting, error_reply(error_for(no_room(replica_))));
 }
 
 bool CommandRunner::must_throttle(const CommandCall& call) {
@@ -290,7 +291,7 @@ void CommandRunner::resume_held() {
       queues_.rotate_held(left);
       break;
     }
-    WaitingCommand* waiting = queues_.release(WaitsFor::kAdmission);
+    WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission);
     if (waiting == nullptr) continue;
     std::vector<std::string_view> argv;
     const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
@@ -304,11 +305,11 @@ void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
     if (replica_.loop.now() - began > kSliceMax) return run_ready_later();
-    if (WaitingCommand* waiting = queues_.release(WaitsFor::kLog)) start_again(*waiting);
+    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) start_again(*waiting);
   }
 }
 
-void CommandRunner::answer(WaitingCommand& waiting, std::string_view reply) {
+void CommandRunner::reply_and_finish(WaitingCommand& waiting, std::string_view reply) {
   CAIRN_ASSERT_MSG(!waiting.proposed, "the reply gate answers this command too");
   const uint64_t id = waiting.id;
   replica_.replies.deliver(ReplyTarget(waiting.command.target()), reply);

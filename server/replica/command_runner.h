@@ -87,7 +87,7 @@ class CommandRunner {
   void await_memory(WaitingCommand& waiting, uint64_t bytes);
   void fetch_failed(WaitingCommand& waiting, const Error& error);
   void refuse_for_disk_space(WaitingCommand& waiting);
-  void answer(WaitingCommand& waiting, std::string_view reply);
+  void reply_and_finish(WaitingCommand& waiting, std::string_view reply);
   void finish(WaitingCommand& waiting);  // Removes the command from the queues without answering it.
   // Returns a task that calls `step` of `part` with the waiting command `id`, if that command still waits by then.
   template <class Part>

@@ -17,7 +17,8 @@ void LargeWriteStager::begin() {
 }
 
 void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
-  queues_.set_chunked_bytes(waiting, waiting.chunked_bytes + runner_.evaluator().take_chunks(waiting.state));
+  queues_.set_chunked_bytes(waiting,
+                            waiting.chunked_bytes + runner_.evaluator().move_wanted_chunks_into(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
     for (const LongString& text : waiting.state.chunked) runner_.background().record_staged_write(text.rows_prefix());
   }
@@ -95,7 +96,8 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   }
   batch.append(command.piece());
   replica_.admission.wrote(replica_.self, command.piece().bytes().size());
-  runner_.batches().propose_open(runner_.with_waiting(waiting.id, &runner_.background(), &BackgroundCommands::step));
+  runner_.batches().propose_open(
+      runner_.with_waiting(waiting.id, &runner_.background(), &BackgroundCommands::run_background_step));
 }
 
 void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {
@@ -126,7 +128,7 @@ void LargeWriteStager::abandon(const WaitingCommand& waiting) {
 }
 
 void LargeWriteStager::delete_abandoned_rows() {
-  if (load()) remove(std::exchange(abandoned_, {}));
+  if (ensure_unfinished_prefixes_loaded()) delete_prefixes(std::exchange(abandoned_, {}));
 }
 
 void LargeWriteStager::reclaim_orphaned_rows() {
@@ -141,7 +143,7 @@ Prefixes LargeWriteStager::unfinished_write_prefixes() const {
   return all;
 }
 
-void LargeWriteStager::remove(const Prefixes& unlisted) {
+void LargeWriteStager::delete_prefixes(const Prefixes& unlisted) {
   for (const std::string& prefix : unlisted) runner_.open_batch().remove_prefix(prefix);
   if (!unlisted.empty()) store_unfinished_prefixes(runner_.open_batch());
 }
@@ -159,7 +161,7 @@ void LargeWriteStager::decode_unfinished_prefixes(std::string_view row) {
   }
 }
 
-bool LargeWriteStager::load() {
+bool LargeWriteStager::ensure_unfinished_prefixes_loaded() {
   if (loaded_ || loading_) return loaded_;
   const bool may_exist = has_given_versions(replica_.tablet.applied().version_counter);
   const storage::Lookup row = may_exist ? replica_.tablet.get(kOpenPrefixesRow) : storage::Lookup();

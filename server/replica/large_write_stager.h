@@ -38,12 +38,12 @@ class LargeWriteStager {
   void advance_staged_writes();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
-  bool load();
+  bool ensure_unfinished_prefixes_loaded();
   void
   delete_abandoned_rows();  // Deletes the partial results of commands that were given up, here or by an earlier leader.
   void reclaim_orphaned_rows();  // Calls delete_abandoned_rows(), and continues the OrphanedChunkScan.
   Prefixes unfinished_write_prefixes() const;
-  void remove(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list again.
+  void delete_prefixes(const Prefixes& unlisted);  // Deletes the rows under these prefixes, and writes the list again.
   bool has_work() const { return !chunking_.empty() || !bulk_.empty(); }
   bool writes_chunks() const { return !chunking_.empty() || chunks_pending_ > 0; }
   bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }

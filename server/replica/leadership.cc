@@ -73,7 +73,7 @@ void Leadership::tick() {
   (void)applier_.intents();
   runner_->participant().tick();
   if (transfer_ || (gate_.has_custom_durability() && gate_.holds_writes())) {
-    gate_.expire();
+    gate_.fail_timed_out_replies();
     replica_.touch();
   }
   // Resumes the commands that waited during a failed leadership transfer.
@@ -81,7 +81,7 @@ void Leadership::tick() {
   runner_->evaluator().vectors()->trim(replica_.loop.now());
   runner_->send_queue_keepalives();
   runner_->background().enforce_script_timeouts();
-  blocking_.expire();
+  blocking_.expire_waiters();
 }
 
 bool Leadership::idle() const {
@@ -103,7 +103,7 @@ void Leadership::end(bool same_term) {
   blocking_.waiters().dismiss_all(replica_.tablet.applied().index);
   if (same_term) given_up_.push_back(std::exchange(runner_, std::make_unique<CommandRunner>(replica_, *this)));
   if (!same_term) transfer_.reset();
-  gate_.answer(left);
+  gate_.reroute_or_fail_leftovers(left);
   blocking_.answer_dismissed();
 }
 
@@ -148,9 +148,9 @@ void Leadership::prepare_split() {
 // Stops taking commands, and proposes a change of the descriptor once all pending writes are applied. Waiting commands
 // are rerouted, and their partial large writes are deleted.
 void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
-  if (!runner_->write_stager().load()) return;
+  if (!runner_->write_stager().ensure_unfinished_prefixes_loaded()) return;
   if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;
-  if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().drain()) return;
+  if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().try_drain_transactions()) return;
   closing_ = true;
   batches().propose_open();
   if (batches().newest() != 0 || !may_propose()) return;
@@ -158,7 +158,7 @@ void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
   give_up_pending();
   if (!may_propose()) return;
   runner_->begin_turn();
-  runner_->write_stager().remove(unfinished);
+  runner_->write_stager().delete_prefixes(unfinished);
   if (entry.step == ShapeEntry::Step::kSplit || entry.range.order.kind == OrderKind::kFreeze)
     (void)runner_->evaluator().write(
         [&](RowView& rows) { indexing::drop_segments_before_split_or_merge(rows, entry.range); });

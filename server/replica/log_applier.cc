@@ -42,7 +42,7 @@ void LogApplier::committed(const std::vector<consensus::Entry>& entries) {
       (void)apply_part(entry, all);
       continue;
     }
-    if (leadership_) leadership_->batches().committed(entry.index);
+    if (leadership_) leadership_->batches().on_entry_committed(entry.index);
     if (unhindered) ++deferred_;
     unapplied_.push_back(entry);
   }
@@ -52,7 +52,7 @@ void LogApplier::committed(const std::vector<consensus::Entry>& entries) {
 
 void LogApplier::apply_later() {
   if (unapplied_.empty() || std::exchange(applying_later_, true)) return;
-  replica_.loop.run_later(replica_.life.guard([this] { apply_some(); }));
+  replica_.loop.run_later(replica_.life.guard([this] { apply_next_slice(); }));
 }
 
 // Applies all deferred entries. With a limit, entries could be committed faster than they are applied.
@@ -66,7 +66,7 @@ void LogApplier::apply_deferred() {
   replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
 }
 
-void LogApplier::apply_some() {
+void LogApplier::apply_next_slice() {
   applying_later_ = false;
   if (changes_tablet()) return;  // Applying resumes when the change of the tablet has finished.
   if (deferred_ > 0) apply_deferred();
@@ -112,7 +112,7 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
     parts_applied_ = part_place_ = 0;
     return skip_entry_and_fail_replica(applied.error());
   }
-  replica_.intents.applied(part);
+  replica_.intents.update_from_applied_writes(part);
   if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
   // The number of operations in a whole entry is estimated from its size.
@@ -202,7 +202,7 @@ const Intents* LogApplier::intents() {
   return nullptr;
 }
 
-bool LogApplier::may_install(const storage::AppliedPosition& position) const {
+bool LogApplier::may_install_snapshot(const storage::AppliedPosition& position) const {
   if (changes_tablet() || replica_.core().role() == consensus::Role::kLeader) return false;
   const LogIndex commit = replica_.core().commit_index();
   return position.index > commit || (replica_.core().damaged() && position.index == commit);

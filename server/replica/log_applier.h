@@ -39,7 +39,7 @@ class LogApplier {
 
   // True: a snapshot at this position may replace the tablet. Between begin_install() and end_install() the replica
   // drops the messages for its consensus core.
-  bool may_install(const storage::AppliedPosition& position) const;
+  bool may_install_snapshot(const storage::AppliedPosition& position) const;
   void begin_install() { installing_ = true; }
   void end_install(bool ok, const storage::AppliedPosition& position, const std::string& configuration);
   bool installing() const { return installing_; }
@@ -57,7 +57,7 @@ class LogApplier {
 
  private:
   void apply_deferred();
-  void apply_some();
+  void apply_next_slice();
   bool apply_part(const consensus::Entry& entry, size_t& operations_left);
   bool apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position);
   bool skip_entry_and_fail_replica(const Error& error);

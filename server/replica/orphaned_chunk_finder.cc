@@ -41,7 +41,7 @@ void OrphanedChunkFinder::add_row(std::string_view row_key, std::string_view val
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (key_prefix.empty() || key_prefix.size() == row_key.size()) return;
   if (key_prefix != key_prefix_) {
-    end_key(nullptr);
+    collect_orphans_of_key(nullptr);
     key_prefix_ = key_prefix;
   }
   const auto kind = static_cast<sharding::RowKind>(row_key[key_prefix.size()]);
@@ -59,12 +59,12 @@ void OrphanedChunkFinder::add_row(std::string_view row_key, std::string_view val
     if (field.chunked) unreferenced_.erase({element->version, field.version});
   } else if (kind == sharding::RowKind::kMeta) {
     MetaRow meta;
-    decode_meta_row(value, meta) ? end_key(&meta) : unreferenced_.clear();
+    decode_meta_row(value, meta) ? collect_orphans_of_key(&meta) : unreferenced_.clear();
   }
 }
 
 // `meta` is null if the key does not exist.
-void OrphanedChunkFinder::end_key(const MetaRow* meta) {
+void OrphanedChunkFinder::collect_orphans_of_key(const MetaRow* meta) {
   for (const auto& [owner, version] : std::exchange(unreferenced_, {})) {
     const bool is_value_of_key = meta != nullptr && owner == 0 && version == meta->version;
     if (!is_value_of_key) prefixes_.push_back(LongString{key_prefix_, owner, {}, version}.rows_prefix());

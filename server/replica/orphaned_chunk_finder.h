@@ -24,12 +24,12 @@ class OrphanedChunkFinder {
   // Returns a request for the rows between the two keys, which leaves out what the finder does not need.
   static storage::RowPage page(std::string start_after, std::string end);
   void add_row(std::string_view row_key, std::string_view value);
-  void end_of_rows() { end_key(nullptr); }
+  void end_of_rows() { collect_orphans_of_key(nullptr); }
   // Returns the row prefix of each orphaned value that was found since the last call.
   std::vector<std::string> take_prefixes() { return std::exchange(prefixes_, {}); }
 
  private:
-  void end_key(const MetaRow* meta);
+  void collect_orphans_of_key(const MetaRow* meta);
 
   uint64_t last_version_;
   std::string key_prefix_;

@@ -25,12 +25,12 @@ bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level
 
 void OrphanedChunkScan::advance() {
   if (!has_work() || reading_) return;
-  if (end_.empty()) return read_scanned_from();
+  if (end_.empty()) return load_scan_progress();
   // An entry that is applied in parts may have written its chunks, but not yet the row that refers to them.
   if (replica_.loop.now() >= replica_.metrics.next_scan_page_at && replica_.self.applier().may_follow()) read_page();
 }
 
-void OrphanedChunkScan::read_scanned_from() {
+void OrphanedChunkScan::load_scan_progress() {
   const storage::Lookup row = replica_.tablet.get(kScannedFromRow);
   if (row.state == storage::Lookup::State::kFound) return set_scanned_from(row.value);
   if (row.state != storage::Lookup::State::kNeedsDisk) return set_scanned_from(std::nullopt);
@@ -54,11 +54,11 @@ void OrphanedChunkScan::read_page() {
   const storage::RowPage page = OrphanedChunkFinder::page(position_, end_);
   replica_.tablet.fetch({{}, {page}, nullptr}, life_.guard([this, page](const Result<storage::FetchResult>& result) {
     reading_ = false;
-    if (result && runner_.leads()) take_page(page, *result);
+    if (result && runner_.leads()) delete_orphans_in_page(page, *result);
   }));
 }
 
-void OrphanedChunkScan::take_page(const storage::RowPage& page, const storage::FetchResult& result) {
+void OrphanedChunkScan::delete_orphans_in_page(const storage::RowPage& page, const storage::FetchResult& result) {
   CAIRN_ASSERT(finder_ && page.start_after == position_);
   const auto& rows = result.prefixes.front();
   for (const auto& [key, value] : rows) finder_->add_row(key, value);

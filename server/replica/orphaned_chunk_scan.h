@@ -26,10 +26,10 @@ class OrphanedChunkScan {
   bool has_work() const;
 
  private:
-  void read_scanned_from();
+  void load_scan_progress();
   void set_scanned_from(std::optional<std::string_view> key);
   void read_page();
-  void take_page(const storage::RowPage& page, const storage::FetchResult& result);
+  void delete_orphans_in_page(const storage::RowPage& page, const storage::FetchResult& result);
 
   ReplicaState& replica_;
   CommandRunner& runner_;

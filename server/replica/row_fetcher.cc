@@ -23,15 +23,16 @@ constexpr uint64_t kFetchedBytesGranted = 80U << 20;
 void RowFetcher::start(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kRows;
   replica_.trace_wait(waiting.command.target(), "rows from its disk");
-  storage::FetchRequest request = runner_.evaluator().take_missing(waiting.state);
+  storage::FetchRequest request = runner_.evaluator().take_fetch_request(waiting.state);
   // Wait for the pending writes before reading a prefix. If they were applied during the read, they would be neither in
   // the overlay nor in the result.
   const uint64_t barrier = request.prefixes.empty() ? 0 : runner_.batches().newest();
-  runner_.batches().after(
-      barrier, [this, id = waiting.id, request = std::move(request)]() mutable { fetch(id, std::move(request)); });
+  runner_.batches().after(barrier, [this, id = waiting.id, request = std::move(request)]() mutable {
+    start_or_queue_fetch(id, std::move(request));
+  });
 }
 
-void RowFetcher::fetch(uint64_t id, storage::FetchRequest request) {
+void RowFetcher::start_or_queue_fetch(uint64_t id, storage::FetchRequest request) {
   const bool pages = !request.prefixes.empty();
   if (pages && page_fetches_ == kPageFetchesMax) {
     fetches_waiting_.emplace_back(id, std::move(request));
@@ -61,7 +62,7 @@ void RowFetcher::read_from_disk(uint64_t id, storage::FetchRequest request, Memo
         if (fetches_waiting_.empty()) return;
         auto [next, wanted] = std::move(fetches_waiting_.front());
         fetches_waiting_.pop_front();
-        fetch(next, std::move(wanted));
+        start_or_queue_fetch(next, std::move(wanted));
       });
   replica_.tablet.fetch(std::move(request), std::move(done));
 }
@@ -72,14 +73,14 @@ void RowFetcher::fetch_done(WaitingCommand& waiting, storage::FetchRequest reque
   if (!result) return runner_.fetch_failed(waiting, result.error());
   replica_.trace(waiting.command.target(), {TraceStepKind::kReadFromDisk});
   waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
-  if (waiting.state.fetched.too_large()) return runner_.answer(waiting, kTooMuchFetched);
+  if (waiting.state.fetched.too_large()) return runner_.reply_and_finish(waiting, kTooMuchFetched);
   if (const uint64_t bytes = waiting.state.fetched.bytes(); bytes > kPageFetchBytes) {
     MemoryBudget& budget = MemoryBudget::or_unlimited(replica_.options.memory);
     budget.reserve(waiting.fetched_memory, MemoryConsumer::kCommands, std::min(bytes, kFetchedBytesGranted));
     if (!budget.try_reserve(waiting.fetched_memory, MemoryConsumer::kCommands, bytes))
-      return runner_.answer(waiting, error_reply(budget.refuse(MemoryConsumer::kCommands)));
+      return runner_.reply_and_finish(waiting, error_reply(budget.refuse(MemoryConsumer::kCommands)));
   }
-  if (waiting.state.rounds > kFetchRoundsMax) return runner_.answer(waiting, kTooManyFetches);
+  if (waiting.state.rounds > kFetchRoundsMax) return runner_.reply_and_finish(waiting, kTooManyFetches);
   runner_.start_again(waiting);
 }
 

@@ -22,7 +22,7 @@ class RowFetcher {
   void start(WaitingCommand& waiting);  // Fetches what the last evaluation, which was of this command, has missed.
 
  private:
-  void fetch(uint64_t id, storage::FetchRequest request);
+  void start_or_queue_fetch(uint64_t id, storage::FetchRequest request);
   void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
   void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
 

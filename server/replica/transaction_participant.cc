@@ -100,7 +100,7 @@ void TransactionParticipant::begin() {
     }
     Holder& holder = locks_.add({id, {}, LockMode::kExclusive, due});
     for (const std::string& key : record.keys) locks_.lock_key(holder, key);
-    keep_intent(holder, record.others.front());
+    convert_locks_to_intent(holder, record.others.front());
   }
 }
 
@@ -121,8 +121,8 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
     return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (write_holder_ != 0 && spec.place != CommandPlace::kHome && wants_to_write(call)) return Obstacle{};
   if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
-    if (CAIRN_PLANTED("clear-drops-intent") || drain()) return std::nullopt;
-    Instant since = oldest_intent(UINT64_MAX);
+    if (CAIRN_PLANTED("clear-drops-intent") || try_drain_transactions()) return std::nullopt;
+    Instant since = oldest_intent_time(UINT64_MAX);
     for (const auto& [id, decision] : decisions_) since = std::min(since, decision.since);
     return Obstacle{since};
   }
@@ -132,14 +132,14 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
   if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
     if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
-    return Obstacle{oldest_intent(UINT64_MAX)};
+    return Obstacle{oldest_intent_time(UINT64_MAX)};
   }
-  return locked_key(call, waiting);
+  return find_key_lock_conflict(call, waiting);
 }
 
 // A command that reads keys without naming them must see the transactions that were acknowledged before it came.
-std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_key(const CommandCall& call,
-                                                                                   const WaitingCommand* waiting) {
+std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_key_lock_conflict(
+    const CommandCall& call, const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
   const bool reads = only_reads(call);
   // RowView::use_key() explains why a read with additional keys cannot share locks.
@@ -158,11 +158,11 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::locked_k
   if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
   const bool walks = !names_keys && reads && !is_exec(spec);
   if (found || !walks || CAIRN_PLANTED("scan-ignores-intent")) return found;
-  const Instant since = oldest_intent(waiting != nullptr ? waiting->order : UINT64_MAX);
+  const Instant since = oldest_intent_time(waiting != nullptr ? waiting->order : UINT64_MAX);
   return since == kNever ? std::nullopt : std::optional(Obstacle{since});
 }
 
-Instant TransactionParticipant::oldest_intent(uint64_t before_order) {
+Instant TransactionParticipant::oldest_intent_time(uint64_t before_order) {
   Instant since = kNever;
   for (const auto& [id, holder] : locks_.holders()) {
     if (holder.intent_order < before_order) since = std::min(since, holder.intent_since);
@@ -182,7 +182,7 @@ void TransactionParticipant::wait_for_lock(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
   const Obstacle found = find_blocking_lock(waiting.command.call(argv), &waiting).value_or(Obstacle{});
   if (found.since != kNever && replica_.loop.now() >= found.since + replica_.host.wait_for_leader())
-    return runner_.answer(waiting, kUndecided);
+    return runner_.reply_and_finish(waiting, kUndecided);
   if (!std::exchange(waiting.met_lock, true)) {
     replica_.metrics.lock_waits.add_owned();
     if (found.key) replica_.metrics.hot_locks.count(replica_.shape.keyspace_id, *found.key);
@@ -206,7 +206,7 @@ void TransactionParticipant::retry_lock_waiters() {
       whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
   if (std::exchange(released_, false) || whole_is_free) {
     for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
-      if (WaitingCommand* waiting = queues_.release(WaitsFor::kLock)) runner_.start_again(*waiting);
+      if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLock)) runner_.start_again(*waiting);
     }
   }
   if (!change_waiters_.any_woken()) return;
@@ -218,7 +218,7 @@ void TransactionParticipant::tick() {
   const Instant now = replica_.loop.now();
   release_if([&](const Holder& holder) { return now >= holder.lease_end; });
   change_waiters_.expire(now);
-  // Reset the backoff if drain() has not been called for a long time.
+  // Reset the backoff if try_drain_transactions() has not been called for a long time.
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
   prune_lock_requests(now);
   std::erase_if(killed_, [now](const auto& transaction) { return now >= transaction.second; });
@@ -244,7 +244,7 @@ void TransactionParticipant::prune_lock_requests(Instant now) {
   for (const auto& [id, tries] : leaving) {
     WaitingCommand* waiting = queues_.find(id);
     if (waiting != nullptr)
-      tries&& runner_.leads() ? try_lock_without_waiting(*waiting) : runner_.answer(*waiting, kKeysTaken);
+      tries&& runner_.leads() ? try_lock_without_waiting(*waiting) : runner_.reply_and_finish(*waiting, kKeysTaken);
   }
 }
 
@@ -259,11 +259,11 @@ void TransactionParticipant::try_lock_without_waiting(WaitingCommand& waiting) {
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   runner_.begin_turn();
-  const bool replied = lock(call, reply, nullptr) == ReplyDelivery::kWritten;
-  if (WaitingCommand* left = queues_.find(id)) replied ? runner_.answer(*left, bytes) : runner_.finish(*left);
+  const bool replied = lock_keys_and_read(call, reply, nullptr) == ReplyDelivery::kWritten;
+  if (WaitingCommand* left = queues_.find(id)) replied ? runner_.reply_and_finish(*left, bytes) : runner_.finish(*left);
 }
 
-bool TransactionParticipant::drain() {
+bool TransactionParticipant::try_drain_transactions() {
   if (!begun_) runner_.begin_turn();
   const Instant now = replica_.loop.now();
   if (!holds_nothing() && now >= drains_until_ + drain_time_) {
@@ -282,13 +282,13 @@ ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWrit
   if (call.argv.size() < TransactionStep::kWords) return write_step_reply(reply, kLocksLost);
   const TransactionStep step = TransactionStep::of(call.argv);
   switch (call.spec->step_kind) {
-    case StepKind::kLock: return lock(call, reply, waiting);
-    case StepKind::kRead: return read(call, reply, waiting);
+    case StepKind::kLock: return lock_keys_and_read(call, reply, waiting);
+    case StepKind::kRead: return read_locked_rows(call, reply, waiting);
     case StepKind::kPrepare: return prepare(call, reply, waiting);
-    case StepKind::kResolve: return resolve(call, reply, waiting);
+    case StepKind::kResolve: return commit_or_abort_intent(call, reply, waiting);
     case StepKind::kForget: return forget_decisions(call, reply, waiting);
     case StepKind::kRelease: return give_up_locks(call, reply);
-    case StepKind::kRenew: return write_step_reply(reply, renew(step));
+    case StepKind::kRenew: return write_step_reply(reply, renew_lock_lease(step));
     case StepKind::kListen: return await_key_change(call, reply);
     case StepKind::kDrain: return write_step_reply(reply, drain_for_snapshot(step));
     case StepKind::kMark: return write_step_reply(reply, write_snapshot_marker(step));
@@ -311,7 +311,7 @@ ReplyDelivery TransactionParticipant::forget_decisions(const CommandCall& call, 
 ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
-  if (spec == &kReleaseStep) note_script_time(step);
+  if (spec == &kReleaseStep) advance_script_clock(step);
   const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
   const bool in_memory = holder != nullptr && holder->intent_order == 0;
   const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
@@ -333,7 +333,8 @@ ReplyDelivery TransactionParticipant::reply_once_confirmed(const CommandCall& ca
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
 }
 
-ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call, RespWriter& reply,
+                                                         const WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
@@ -348,7 +349,7 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
     replica_.trace(call.target, {TraceStepKind::kLocksTaken});
     return write_step_reply(reply, kKeysTaken);
   }
-  if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_token(), mode});
+  if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_lock_token(), mode});
   holder->lease_end =
       std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
@@ -362,7 +363,7 @@ ReplyDelivery TransactionParticipant::lock(const CommandCall& call, RespWriter& 
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = kRowsStep.name;
   words[3] = token;
-  return read({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
+  return read_locked_rows({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
 }
 
 // Returns when the transaction's coordinator last confirmed that it still waits for the locks.
@@ -400,7 +401,8 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
 }
 
 // The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
-ReplyDelivery TransactionParticipant::read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, RespWriter& reply,
+                                                       WaitingCommand* waiting) {
   Holder* holder = holder_of(TransactionStep::of(call.argv));
   if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const size_t start = reply.size();
@@ -434,7 +436,7 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
       !runner_.batches().is_import_fence_unchanged(numeric_step_argument(step, StepWord::kFence)))
     return write_step_reply(reply, kLocksLost);
   runner_.evaluator().reserve_versions(request->last_version);
-  note_script_time(step);
+  advance_script_clock(step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
@@ -443,7 +445,7 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
   for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
   replica_.trace(call.target, {request->decides ? TraceStepKind::kDecided : TraceStepKind::kPrepared});
   if (!request->decides) {
-    keep_intent(*holder, others.empty() ? "" : others.front());
+    convert_locks_to_intent(*holder, others.empty() ? "" : others.front());
   } else {
     const Instant now = replica_.loop.now();
     if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
@@ -453,7 +455,7 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
 }
 
 // Ensures that the next script here sees a later TIME than the transaction did. A time far in the future is ignored.
-void TransactionParticipant::note_script_time(const TransactionStep& step) {
+void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
   const uint64_t time_us = numeric_step_argument(step, StepWord::kScriptTime);
   if (time_us > replica_.script_us && time_us / 1000 <= replica_.loop.wall_ms() + RangeClock::kFarAheadMs)
     replica_.script_us = time_us;
@@ -472,7 +474,8 @@ bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) 
   return false;
 }
 
-ReplyDelivery TransactionParticipant::resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::commit_or_abort_intent(const CommandCall& call, RespWriter& reply,
+                                                             WaitingCommand* waiting) {
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
     if (holder != nullptr) release(*holder);
@@ -500,7 +503,7 @@ ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, 
                                                                           : write_step_reply(reply, kStepDone);
 }
 
-std::string_view TransactionParticipant::renew(const TransactionStep& step) {
+std::string_view TransactionParticipant::renew_lock_lease(const TransactionStep& step) {
   if (killed_.contains(step.id)) return kScriptKilled;
   Holder* holder = locks_.find(step.id);
   if (holder == nullptr && step.token == kAwaitsLocks && !CAIRN_PLANTED("waiter-loses-its-place")) {
@@ -532,7 +535,7 @@ std::string TransactionParticipant::write_snapshot_marker(const TransactionStep&
   if (drain_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
-  const std::string token = next_token();
+  const std::string token = next_lock_token();
   const Instant lease_end = replica_.loop.now() + snapshot_lock_duration_of(step);
   Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
   holder.of_cut = true;
@@ -569,7 +572,7 @@ void TransactionParticipant::note_write() {
 
 // ---- holders ----
 
-std::string TransactionParticipant::next_token() {
+std::string TransactionParticipant::next_lock_token() {
   std::string token;
   for (const uint64_t part : {uint64_t{replica_.range.value}, term_.value, replica_.leaderships, ++tokens_})
     put_varint(token, part);
@@ -581,7 +584,7 @@ LockTable::Holder* TransactionParticipant::holder_of(const TransactionStep& step
   return holder != nullptr && holder->token == step.token ? holder : nullptr;
 }
 
-void TransactionParticipant::keep_intent(Holder& holder, std::string_view anchor) {
+void TransactionParticipant::convert_locks_to_intent(Holder& holder, std::string_view anchor) {
   CAIRN_ASSERT(holder.intent_order == 0 && holder.mode != LockMode::kShared && !holder.keys.empty());
   released_ = released_ || holder.mode == LockMode::kWholeRange;
   locks_.downgrade_to_key_locks(holder);
@@ -607,7 +610,7 @@ void TransactionParticipant::release_if(Test test) {
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
   // Reserve keys only if all nodes support that. An older coordinator would never return an unused reservation.
   if (!change_waiters_.empty())
-    change_waiters_.changed(
+    change_waiters_.wake_waiters_of_written_keys(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
   if (is_locked_for_snapshot() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
@@ -632,7 +635,7 @@ void TransactionParticipant::drop_origin(NodeId node) {
   for (auto& [id, decision] : decisions_) decision.due = origin_of(id) == node ? 0 : decision.due;
 }
 
-bool TransactionParticipant::holds_up_others(NodeId node) const {
+bool TransactionParticipant::node_blocks_waiting_commands(NodeId node) const {
   if (queues_.held(WaitsFor::kLock) == 0) return false;
   const auto is_its = [node](const Holder* holder) { return holder != nullptr && origin_of(holder->id) == node; };
   const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.conflicting_holder(key, false)); };

@@ -51,7 +51,7 @@ class TransactionParticipant {
   bool idle() const {
     return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken() && killed_.empty();
   }
-  bool has_intents() { return oldest_intent(UINT64_MAX) != kNever; }
+  bool has_intents() { return oldest_intent_time(UINT64_MAX) != kNever; }
   // The newest batch whose effects a transaction has read. It may not be committed yet.
   uint64_t shown_batch() const { return shown_batch_; }
 
@@ -91,12 +91,12 @@ class TransactionParticipant {
   void tick();                // Ends the locks and waits whose time is over.
   // Refuses new transactions for a while, and drops the locks of those that have not prepared their writes. True: no
   // lock or decision is left. A split, a freeze or a flush calls this again and again until it is true.
-  bool drain();
+  bool try_drain_transactions();
   // Reports that a node which coordinates transactions is lost. Its unprepared transactions lose their locks, and
   // take_overdue() reports the prepared and the decided ones.
   void drop_origin(NodeId node);
   // Whether a transaction that `node` coordinates has a lock for which a command of another node waits.
-  bool holds_up_others(NodeId node) const;
+  bool node_blocks_waiting_commands(NodeId node) const;
   // Marks the transactions that run a long script and have not prepared, and returns their number. None of them
   // commits.
   size_t kill_scripts();
@@ -119,34 +119,34 @@ class TransactionParticipant {
   };
 
   std::optional<Obstacle> find_blocking_lock(const CommandCall& call, const WaitingCommand* waiting);
-  std::optional<Obstacle> locked_key(const CommandCall& call, const WaitingCommand* waiting);
-  Instant oldest_intent(uint64_t before_order);
+  std::optional<Obstacle> find_key_lock_conflict(const CommandCall& call, const WaitingCommand* waiting);
+  Instant oldest_intent_time(uint64_t before_order);
   bool has_earlier_range_lock_request(const WaitingCommand* waiting);
 
-  ReplyDelivery lock(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  ReplyDelivery lock_keys_and_read(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
   void prune_lock_requests(Instant now);
   void try_lock_without_waiting(WaitingCommand& waiting);
   Instant last_renewed_at(std::string_view id, Instant arrived) const;
   bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
-  ReplyDelivery read(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  void note_script_time(const TransactionStep& step);
+  void advance_script_clock(const TransactionStep& step);
   bool used_outdated_indexes(const TransactionStep& step);
-  ReplyDelivery resolve(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery commit_or_abort_intent(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery forget_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery give_up_locks(const CommandCall& call, RespWriter& reply);
   std::string_view drain_for_snapshot(const TransactionStep& step);
   std::string write_snapshot_marker(const TransactionStep& step);
   ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
   ReplyDelivery await_key_change(const CommandCall& call, RespWriter& reply);
-  std::string_view renew(const TransactionStep& step);
+  std::string_view renew_lock_lease(const TransactionStep& step);
   ReplyDelivery reply_once_confirmed(const CommandCall& call, RespWriter& reply, std::string_view text,
                                      uint64_t seen_batch);
 
-  std::string next_token();
+  std::string next_lock_token();
   Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.
-  void keep_intent(Holder& holder, std::string_view anchor);
+  void convert_locks_to_intent(Holder& holder, std::string_view anchor);
   void release(const Holder& holder);
   template <class Test>
   void release_if(Test test);  // Releases the holders that pass the test, except those with an intent.
@@ -171,7 +171,7 @@ class TransactionParticipant {
   bool begun_ = false;
   bool released_ = false;     // A lock may have ended, so retry_lock_waiters() tries the held commands again.
   Instant drains_until_ = 0;  // No new transaction gets a lock before this time.
-  Duration drain_time_ = 0;   // How long the latest try of drain() refuses transactions.
+  Duration drain_time_ = 0;   // How long the latest try of try_drain_transactions() refuses transactions.
 };
 
 }  // namespace cairn::server

@@ -74,7 +74,7 @@ void ForwardedCommandServer::defer(const PeerIdentity& from, SharedBytes bytes) 
 // Refuses a forwarded command, which its origin will retry. Later commands of the same connection are refused too, to
 // keep their order.
 void ForwardedCommandServer::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
-  refused_.refuse(target, range);
+  refused_.mark_stream_refused(target, range);
   if (target.trace != 0) loop_.traces().add_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
   relay_.send_reply(target.node, {target.id, ForwardReplyFrame::Status::kRefused, leader, {}});
 }
@@ -148,7 +148,7 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
   const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
   range_router_.run_or_refuse_forwarded(
       frame.range, replica, call,
-      refused_.refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
+      refused_.is_stream_refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
 }
 
 // After this process has stalled, a WithdrawFrame for the write may still be unread in the socket. So the write is

@@ -30,7 +30,7 @@ class ForwardedCommandServer : DataPlanePart {
   void send_queued_keepalive(const ReplyTarget& target);  // See ReplicaReplies::send_queued_keepalive().
   void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
   // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
-  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.refuse(target, range); }
+  void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.mark_stream_refused(target, range); }
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 
  private:

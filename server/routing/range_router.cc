@@ -75,7 +75,7 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
 }
 
 std::string RangeRouter::convergent_admission_error(CommandCall& call) {
-  return convergent_.admit(call, range_at(call).value_or(kAnyRange));
+  return convergent_.admission_error(call, range_at(call).value_or(kAnyRange));
 }
 
 bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply) {
@@ -397,7 +397,7 @@ void RangeRouter::fail_all() {
   forwarding_.fail_all(kShuttingDown);
 }
 
-void RangeRouter::fail_own_calls() {
+void RangeRouter::fail_pending_callbacks() {
   for (auto& [id, callback] : std::exchange(callbacks_, {})) callback(kCallbackLost);
 }
 

@@ -80,8 +80,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
   void invalidate_remote_log_positions();
   void tick();
-  void fail_all();        // At shutdown, this answers the waiting commands of clients with an error.
-  void fail_own_calls();  // At shutdown, this fails the calls that the node itself has made.
+  void fail_all();                // At shutdown, this answers the waiting commands of clients with an error.
+  void fail_pending_callbacks();  // At shutdown, this fails the calls that the node itself has made.
 
   Forwarding& forwarding() { return forwarding_; }
   FollowerReads& follower_reads() { return follower_reads_; }

@@ -40,7 +40,7 @@ bool RangeWalk::hold_reply(uint64_t bytes) {
     memory_.turn() = std::move(turn);
     ask();
   };
-  memory_.budget().await_turn(memory_.wanted_bytes(), loop_.unless_stopped(std::move(start)));
+  memory_.budget().queue_for_command_memory(memory_.wanted_bytes(), loop_.unless_stopped(std::move(start)));
   return false;
 }
 

@@ -6,9 +6,9 @@
 
 namespace cairn::server {
 
-void Routing::liveness_changed(NodeId peer, bool met) {
+void Routing::liveness_changed(NodeId peer, bool newly_connected) {
   relay_.set_reachable(peer, node_.peer(peer).reachable);
-  if (!met) return;
+  if (!newly_connected) return;
   sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
   router_.invalidate_remote_log_positions();
 }

@@ -21,7 +21,7 @@ class Routing : DataPlanePart {
   void stop() { router_.fail_all(); }  // Answers the commands of clients that still wait.
 
   void directory_changed() { router_.invalidate_remote_log_positions(); }
-  void liveness_changed(NodeId peer, bool met);
+  void liveness_changed(NodeId peer, bool newly_connected);
   void peer_lost(const PeerLoss& loss);
   void replica_removed(RangeId range) { router_.replica_removed(range); }
   bool owes_peers();  // True: a peer waits for an answer, or has not noted yet that this node leaves.

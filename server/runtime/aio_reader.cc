@@ -75,13 +75,13 @@ void AioReader::await_completions() {
                           [this, alive = alive_](const boost::system::error_code& error) {
                             if (!*alive || error) return;
                             loop_.note_awake();
-                            reap();
+                            handle_completed_reads();
                             await_completions();
                           });
 }
 
 // A failed or short read is repeated by the fallback reader, which reports the proper error.
-void AioReader::reap() {
+void AioReader::handle_completed_reads() {
   eventfd_t signalled = 0;
   (void)::eventfd_read(completions_.native_handle(), &signalled);
   std::array<io_event, kInFlightMax> events{};

@@ -39,7 +39,7 @@ class AioReader final : public storage::AsyncReader {
   AioReader(EventLoop& loop, storage::AsyncReader& otherwise, aio_context_t context, int event_descriptor);
   void submit();
   void await_completions();
-  void reap();
+  void handle_completed_reads();
   Read take(size_t slot);
   void read_by_fallback(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
 

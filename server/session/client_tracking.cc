@@ -122,7 +122,7 @@ void ClientTracking::stop(uint64_t session) {
 }
 
 // Nobody tracks what the target has cached any more.
-void ClientTracking::closed(uint64_t session) {
+void ClientTracking::on_session_closed(uint64_t session) {
   targets_.erase(session);
   if (const Mode* mode = find(session); mode != nullptr && mode->redirect != 0) {
     hub_.listeners.post({.kind = Notice::Kind::kRedirectedAll, .sender = session, .number = mode->redirect});
@@ -130,7 +130,7 @@ void ClientTracking::closed(uint64_t session) {
   stop(session);
 }
 
-void ClientTracking::read(uint64_t session, uint64_t sequence, std::string_view key) {
+void ClientTracking::track_key_read(uint64_t session, uint64_t sequence, std::string_view key) {
   Mode& mode = modes_.at(session);
   mode.told_all = 0;
   if (mode.broadcast) {

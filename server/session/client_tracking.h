@@ -61,11 +61,11 @@ class ClientTracking {
   bool tracks(uint64_t session) const { return modes_.contains(session); }
   void start(uint64_t session, Mode mode);
   void stop(uint64_t session);
-  void closed(uint64_t session);
+  void on_session_closed(uint64_t session);
   bool is_remote(uint64_t session) const;  // Whether the id belongs to a connection of another node.
 
   // Notes that the command with this sequence is about to read the key.
-  void read(uint64_t session, uint64_t sequence, std::string_view key);
+  void track_key_read(uint64_t session, uint64_t sequence, std::string_view key);
   // Notes that the command with this sequence is about to change all keys.
   void flushes(uint64_t session, uint64_t sequence) {
     if (Mode* mode = find(session)) mode->flush = sequence;

@@ -64,7 +64,7 @@ bool subscribers_may_run(const CommandSpec& spec) {
 }
 
 // These are the commands of Redis Sentinel that its clients send.
-[[gnu::cold]] bool sentinels_answer(const CommandSpec& spec) {
+[[gnu::cold]] bool is_allowed_on_sentinel_port(const CommandSpec& spec) {
   constexpr auto kNames =
       std::to_array<std::string_view>({"SENTINEL", "AUTH", "HELLO", "INFO", "ROLE", "CLIENT", "COMMAND"});
   return subscribers_may_run(spec) || std::ranges::count(kNames, spec.name) != 0;
@@ -242,7 +242,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_sentinel_port(const Invocation& command) -> Verdict {
-  if (!client_.sentinel_port || sentinels_answer(*command.spec)) return kRun;
+  if (!client_.sentinel_port || is_allowed_on_sentinel_port(*command.spec)) return kRun;
   return refuse(kNotAllowed,
                 "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands");
 }

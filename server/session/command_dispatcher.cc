@@ -19,7 +19,8 @@ bool writes_to_importing_keyspace(const CommandSpec& spec, const Selection& sele
 // The commands of a transaction are shown when it runs.
 void show_to_monitors(Listeners& listeners, uint64_t wall_us, const ClientState& client, const Invocation& command) {
   const auto show = [&](const Invocation& shown) {
-    if ((shown.flags() & kAdmin) == 0) listeners.show(wall_us, client.selected.number, client.peer_address, shown.argv);
+    if ((shown.flags() & kAdmin) == 0)
+      listeners.post_monitor_line(wall_us, client.selected.number, client.peer_address, shown.argv);
   };
   if (command.spec->session == SessionCommand::kExec && !client.transaction.failed()) {
     std::vector<std::string_view> words;
@@ -164,7 +165,7 @@ void CommandDispatcher::dispatch(const Invocation& command) {
   if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
   if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
   if (client_.import != 0 && (spec.flags & kWrite) != 0) return transactions_.send_fenced(command);
-  if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swap(spec, argv);
+  if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swapdb(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, client_, sink_))
     return send_subcommand(command, sender_, replies_);
   if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && blocks(spec, argv)) {
@@ -181,7 +182,7 @@ void CommandDispatcher::dispatch(const Invocation& command) {
       [[fallthrough]];
     case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
     case CommandPlace::kScript: return sender_.send_script(spec, argv);
-    case CommandPlace::kHome: return sender_.send_message(spec, argv);
+    case CommandPlace::kHome: return sender_.send_publish(spec, argv);
     case CommandPlace::kConnection: return sender_.answer_own(command);
   }
 }

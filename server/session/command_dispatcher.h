@@ -8,10 +8,9 @@ namespace cairn::server {
 
 // Asks CommandAdmission about each command, and acts on the verdict. An admitted command is queued if a MULTI is open.
 // Otherwise it is counted, shown to MONITOR, and passed to the part of the session that runs commands of its kind.
-// A command on keys then passes CommandRouter::admit(), RangeRouter::execute() and, on the leader of its range,
-// CommandRunner::execute().
-// Invariant: no command starts without the verdict kRun.
-// Thread safety: none; part of its session.
+// A command on keys then passes CommandRouter::admit_queue_or_refuse(), RangeRouter::execute() and, on the leader of
+// its range, CommandRunner::execute(). Invariant: no command starts without the verdict kRun. Thread safety: none; part
+// of its session.
 class CommandDispatcher {
  public:
   // `stats` may be null.

@@ -15,9 +15,9 @@ struct Answers {
   std::vector<AnswerFn> of_subcommand = std::vector<AnswerFn>(subcommand_table().size());
 
   Answers() {
-    for (const auto family :
-         {connection_answers(), client_answers(), cluster_answers(), config_answers(), export_answers(), node_answers(),
-          subscription_answers(), tracking_answers(), script_answers(), user_answers()}) {
+    for (const auto family : {connection_command_handlers(), client_answers(), cluster_answers(), config_answers(),
+                              export_command_handlers(), node_answers(), subscription_command_handlers(),
+                              tracking_command_handlers(), script_command_handlers(), acl_command_handlers()}) {
       for (const auto& [name, answer] : family) *place(name) = answer;
     }
   }
@@ -58,7 +58,7 @@ bool ConnectionCall::sees_all_nodes() const {
   return hub.peers != nullptr && sink.level() >= kOneServerLevel && !session.of_cluster_client();
 }
 
-AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand) {
+AnswerFn find_command_handler(const CommandSpec& spec, const SubcommandSpec* subcommand) {
   static Answers answers;
   if (subcommand != nullptr) {
     if (subcommand->name == "HELP") return help;

@@ -54,16 +54,16 @@ struct ConnectionCommand {
 };
 
 // Each family of commands has a table, in the file that is named beside it.
-std::span<const ConnectionCommand> connection_answers();    // connection_commands.cc
-std::span<const ConnectionCommand> client_answers();        // client_commands.cc
-std::span<const ConnectionCommand> cluster_answers();       // cluster_reply.cc
-std::span<const ConnectionCommand> config_answers();        // config_commands.cc
-std::span<const ConnectionCommand> export_answers();        // export_commands.cc
-std::span<const ConnectionCommand> node_answers();          // node_commands.cc
-std::span<const ConnectionCommand> subscription_answers();  // subscription_commands.cc
-std::span<const ConnectionCommand> tracking_answers();      // tracking_commands.cc
-std::span<const ConnectionCommand> script_answers();        // script_commands.cc
-std::span<const ConnectionCommand> user_answers();          // user_commands.cc
+std::span<const ConnectionCommand> connection_command_handlers();    // connection_commands.cc
+std::span<const ConnectionCommand> client_answers();                 // client_commands.cc
+std::span<const ConnectionCommand> cluster_answers();                // cluster_reply.cc
+std::span<const ConnectionCommand> config_answers();                 // config_commands.cc
+std::span<const ConnectionCommand> export_command_handlers();        // export_commands.cc
+std::span<const ConnectionCommand> node_answers();                   // node_commands.cc
+std::span<const ConnectionCommand> subscription_command_handlers();  // subscription_commands.cc
+std::span<const ConnectionCommand> tracking_command_handlers();      // tracking_commands.cc
+std::span<const ConnectionCommand> script_command_handlers();        // script_commands.cc
+std::span<const ConnectionCommand> acl_command_handlers();           // user_commands.cc
 
 // The table of node_answers() uses these functions, each from a file answers/*_reply.cc.
 void answer_import(const ConnectionCall& call);
@@ -84,6 +84,6 @@ std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now
 bool set_client_name(const ConnectionCall& call, std::string_view name);
 
 // Returns null if the connection does not answer this command by itself.
-AnswerFn find_answer(const CommandSpec& spec, const SubcommandSpec* subcommand);
+AnswerFn find_command_handler(const CommandSpec& spec, const SubcommandSpec* subcommand);
 
 }  // namespace cairn::server

@@ -67,7 +67,7 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by(const Invoc
   if (spec.session == SessionCommand::kWatch) return client_.selected.number;
   if (spec.place == CommandPlace::kConnection && (command.flags() & kInRange) == 0) return std::nullopt;
   if (spec.place == CommandPlace::kEverywhere && spec.name != "FT.CREATE") return 0;  // FLUSHDB too
-  const bool waits = (spec.flags & kBlocking) != 0 && wait_of(spec, command.argv);
+  const bool waits = (spec.flags & kBlocking) != 0 && parse_blocking_wait(spec, command.argv);
   return waits || writes_or_scripts(spec, command.subcommand) ? client_.selected.number : 0;
 }
 
@@ -116,7 +116,7 @@ std::optional<std::string_view> LazyKeyspaces::ensure_keyspace_for(const Invocat
       question->error = reply.starts_with('-') ? first_line_of(reply) : "";
       resume();
     };
-    *need != 0 ? shared.fill_vacancy(*need, answered) : shared.refresh_keyspaces(answered);
+    *need != 0 ? shared.create_keyspace_for_database(*need, answered) : shared.refresh_keyspaces(answered);
   }
   return question_->error;
 }

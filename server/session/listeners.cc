@@ -44,7 +44,7 @@ void Listeners::unsubscribe(uint64_t session, Topic topic, std::string_view name
   subscriptions_.remove(session, topic, name);
 }
 
-void Listeners::monitor(uint64_t session) {
+void Listeners::add_monitor(uint64_t session) {
   monitors_.insert(session);
   hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
 }
@@ -55,10 +55,10 @@ void Listeners::forget(uint64_t session) {
       unsubscribe(session, topic, *subscriptions_.of(session, topic).begin());
   }
   if (monitors_.erase(session) != 0) hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
-  tracking.closed(session);
+  tracking.on_session_closed(session);
 }
 
-bool Listeners::allows(const ClientState& client, const acl::User& user) const {
+bool Listeners::acl_allows_subscriptions(const ClientState& client, const acl::User& user) const {
   const std::string_view monitor = "MONITOR";
   if (client.monitor && acl::find_denial(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0)))
     return false;
@@ -69,7 +69,7 @@ bool Listeners::allows(const ClientState& client, const acl::User& user) const {
   });
 }
 
-void Listeners::show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv) {
+void Listeners::post_monitor_line(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv) {
   std::string line = fmt::format("+{}.{:06} [{} {}]", wall_us / 1'000'000, wall_us % 1'000'000, database, client);
   for (size_t i = 0; i < argv.size(); ++i) {
     if (line.size() + argv[i].size() > kShownBytesMax) {
@@ -96,15 +96,15 @@ void Listeners::post(std::string_view channel, std::string text, SentinelAudienc
   inbox_.emplace_back(Posted{std::move(message), false, audience});
 }
 
-void Listeners::set_slots(const Slots& own) {
+void Listeners::set_owned_slots(const Slots& own) {
   const Slots lost = std::exchange(own_slots_, own) & ~own;
   lost_slots_ = (lost_slots_ & ~own) | lost;
   if (lost.none()) return;
   next_channel_.clear();
-  if (!looks_later_) end_moved_channels();
+  if (!looks_later_) end_moved_shard_subscriptions();
 }
 
-void Listeners::end_moved_channels() {
+void Listeners::end_moved_shard_subscriptions() {
   const Subscriptions::Names& channels = subscriptions_.names(Topic::kShardChannel);
   size_t steps = 0;
   auto channel = channels.lower_bound(next_channel_);
@@ -123,10 +123,10 @@ void Listeners::end_moved_channels() {
     return;
   }
   next_channel_ = channel->first;
-  hub_.run_after(kMillisecond, [this] { end_moved_channels(); });
+  hub_.run_after(kMillisecond, [this] { end_moved_shard_subscriptions(); });
 }
 
-void Listeners::deliver() {
+void Listeners::deliver_posted_notices() {
   for (; !inbox_.empty(); inbox_.pop_front()) {
     if (const auto* change = std::get_if<ClientTracking::Change>(&inbox_.front())) {
       tracking.invalidate_changed_keys(*change);

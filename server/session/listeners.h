@@ -31,18 +31,19 @@ class Listeners {
   // The next four functions also inform the other nodes.
   bool subscribe(uint64_t session, Topic topic, std::string_view name);  // Returns false if a limit is reached.
   void unsubscribe(uint64_t session, Topic topic, std::string_view name);
-  void monitor(uint64_t session);
+  void add_monitor(uint64_t session);
   void forget(uint64_t session);  // Ends all subscriptions, monitoring and tracking of a session.
   // Whether `user` has the right to everything that the client listens to.
-  bool allows(const ClientState& client, const acl::User& user) const;
+  bool acl_allows_subscriptions(const ClientState& client, const acl::User& user) const;
 
   const Subscriptions& subscriptions() const { return subscriptions_; }
   bool monitored() const { return !monitors_.empty(); }
   // Shows a command to the monitors. `client` is the address of its sender, or "lua".
-  void show(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
+  void post_monitor_line(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
 
-  // Queues a notice, such as a pub/sub message, for deliver(), which the node calls between commands. `foreign` means
-  // that the notice is about a slot that cluster clients expect on another node, so they do not get it here.
+  // Queues a notice, such as a pub/sub message, for deliver_posted_notices(), which the node calls between commands.
+  // `foreign` means that the notice is about a slot that cluster clients expect on another node, so they do not get it
+  // here.
   void post(Notice notice, bool foreign = false);
   void post(ClientTracking::Change change);
   // Queues a message of this node's sentinel. It names addresses, so it is only for the connections of one kind.
@@ -51,12 +52,12 @@ class Listeners {
     bool patterns = false;  // False: only connections that have subscribed to the very channel get the message.
   };
   void post(std::string_view channel, std::string text, SentinelAudience audience);
-  void deliver();
+  void deliver_posted_notices();
 
-  // set_slots() names the slots that the slot map now gives to this node. Sessions that subscribe to shard channels
-  // in the slots that the node has lost are informed.
+  // set_owned_slots() names the slots that the slot map now gives to this node. Sessions that subscribe to shard
+  // channels in the slots that the node has lost are informed.
   using Slots = std::bitset<sharding::kSlots>;
-  void set_slots(const Slots& own);
+  void set_owned_slots(const Slots& own);
 
   ClientTracking tracking;
 
@@ -67,7 +68,7 @@ class Listeners {
     std::optional<SentinelAudience> only = std::nullopt;
   };
 
-  void end_moved_channels();
+  void end_moved_shard_subscriptions();
   void publish(const Posted& posted);
   void send_to(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted);
 

@@ -60,7 +60,7 @@ bool LoginCheck::follow_users() {
   const acl::User& user = *client_.login.user;
   const bool same = user.encoded_selectors == before->encoded_selectors;
   if (exists && !client_.login.restricted && same) return false;
-  if (!exists || (client_.login.restricted && !sink_.hub().listeners.allows(client_, user))) {
+  if (!exists || (client_.login.restricted && !sink_.hub().listeners.acl_allows_subscriptions(client_, user))) {
     sink_.hub().listeners.forget(client_.id);
     session_.on_close();
     sender_.deny_blocked("NOPERM the user of this connection was deleted");

@@ -9,7 +9,7 @@ namespace {
 }
 
 // These commands replace their key without reading it, unless they have options.
-bool overwrites_unread(const CommandSpec& spec) {
+bool overwrites_without_reading(const CommandSpec& spec) {
   return spec.name == "SET" || spec.name == "SETEX" || spec.name == "PSETEX";
 }
 }  // namespace
@@ -56,7 +56,7 @@ bool PipelinePrefetcher::read_blocks_ahead() {
     const CommandSpec* spec = bytes != 0 ? find_command(words[0]) : nullptr;
     if (spec == nullptr || !begins_with_key(spec)) break;
     rest.remove_prefix(bytes);
-    if (!overwrites_unread(*spec)) sink_.read_ahead(places_.of(words[1]), words[1], client_.read_only);
+    if (!overwrites_without_reading(*spec)) sink_.read_ahead(places_.of(words[1]), words[1], client_.read_only);
   }
   read_ahead_ = input_.consumed() + input_.size() - rest.size();
   return awaits_blocks_ = sink_.await_blocks(client_.id);

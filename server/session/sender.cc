@@ -60,7 +60,7 @@ void CommandSender::refuse(std::string_view error) {
 void CommandSender::write_answer(const Invocation& command, std::string& target, LateAnswer* late) {
   RespWriter reply(target, client_.proto);
   const auto& [spec, subcommand, argv] = command;
-  const AnswerFn answer = find_answer(*spec, subcommand);
+  const AnswerFn answer = find_command_handler(*spec, subcommand);
   if (answer == nullptr) return reply.error("ERR internal error: this command has no answer");
   answer({session_, client_, written_, sink_, hub_, accounts_.stats(), *spec, subcommand, argv, reply, late});
 }
@@ -101,7 +101,7 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
   return true;
 }
 
-ReplySlot CommandSender::slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
+ReplySlot CommandSender::reply_slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
   if (&spec == &kPublishCommand)
     return {client_.id, sequence, Consistency::kDefault, traced_.id()};  // A pub/sub message is not replicated.
   const bool writes = (spec.flags & kWrite) != 0;
@@ -124,7 +124,7 @@ void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t seq
       if (read_words(command, words)) track_reads(*find_queued_command(words[0]), words, sequence);
     }
   } else if ((spec.flags & (kReadOnly | kRunsScripts)) != 0) {
-    for_each_key(spec, argv, [&](std::string_view key) { tracking.read(client_.id, sequence, key); });
+    for_each_key(spec, argv, [&](std::string_view key) { tracking.track_key_read(client_.id, sequence, key); });
   }
 }
 
@@ -139,7 +139,8 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
   Instant served_at = 0;
-  const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence, &served_at), client_.proto, reply);
+  const bool replied =
+      sink_.execute(spec, argv, place, reply_slot_for(spec, sequence, &served_at), client_.proto, reply);
   const bool leaves = replied && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
     if (leaves) queue_script_for_cross_range_retry(sequence, std::string_view(target).substr(start));
@@ -179,7 +180,7 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
   track_reads(spec, argv, sequence);
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
-  const bool replied = sink_.execute(spec, argv, place, slot_for(spec, sequence), client_.proto, reply);
+  const bool replied = sink_.execute(spec, argv, place, reply_slot_for(spec, sequence), client_.proto, reply);
   if (replies_.is_open(sequence)) accounts_.answered_later(account, replies_.trace(sequence));
   if (replied) deliver(sequence, bytes);
 }

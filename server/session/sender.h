@@ -86,9 +86,9 @@ class CommandSender {
   void send_blocking(const CommandSpec& spec, Argv argv);
   // Withdraws the blocked command, and answers it with `error`. An element that was popped already is still delivered.
   void deny_blocked(std::string_view error);
-  void send_swap(const CommandSpec& spec, Argv argv);
+  void send_swapdb(const CommandSpec& spec, Argv argv);
   void send_script(const CommandSpec& spec, Argv argv);
-  void send_message(const CommandSpec& spec, Argv argv);
+  void send_publish(const CommandSpec& spec, Argv argv);
 
   // The functions above are made of the following steps, which TransactionCommands and ScatterGather use too.
   void answer_error(std::string_view text);
@@ -121,7 +121,7 @@ class CommandSender {
 
  private:
   uint64_t open_reply_slot(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);
-  ReplySlot slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
+  ReplySlot reply_slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
   void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
   std::optional<std::string> resend_script_to_named_slot(std::vector<std::string>& script, KeyPlace place,
                                                          uint64_t sequence, std::string_view reply);

@@ -31,7 +31,8 @@ void CopyRequest::answer(int64_t reached, RespWriter& reply, bool on_own_disk) c
 }
 
 bool blocks(const CommandSpec& spec, Argv argv) {
-  return spec.session == SessionCommand::kWait ? CopyRequest().parse(argv).empty() : wait_of(spec, argv).has_value();
+  return spec.session == SessionCommand::kWait ? CopyRequest().parse(argv).empty()
+                                               : parse_blocking_wait(spec, argv).has_value();
 }
 
 void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
@@ -55,7 +56,7 @@ void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
     }
   } else {
     note_written(*place);
-    sink_.execute(spec, argv, *place, slot_for(spec, sequence), client_.proto, reply);
+    sink_.execute(spec, argv, *place, reply_slot_for(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);
 }
@@ -120,7 +121,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   if (flushes && !is_flush_mode(argv.subspan(1))) return answer_error(kSyntaxError);
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return answer_error(error);
   const bool by_order = spec.form == CommandForm::kKeyInterval;
-  KeyPlace place{by_order ? places_.of_bounds(argv[1], argv[2]) : client_.selected.keyspace, 0,
+  KeyPlace place{by_order ? places_.keyspace_of_bounds(argv[1], argv[2]) : client_.selected.keyspace, 0,
                  client_.selected.database};
   if (const std::string_view error = by_order ? bounds_error(place.keyspace, argv[1], argv[2]) : ""; !error.empty())
     return answer_error(error);
@@ -131,7 +132,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = open_reply_slot(spec, argv, place.keyspace);
   if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
-  if (spec.form == CommandForm::kScan && slot_for(spec, sequence).consistency == Consistency::kDefault &&
+  if (spec.form == CommandForm::kScan && reply_slot_for(spec, sequence).consistency == Consistency::kDefault &&
       traced_.id() == 0) {
     std::string& target = replies_.target(sequence);
     const size_t start = target.size();
@@ -143,10 +144,11 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
   const std::string number = import != 0 ? std::to_string(import) : "";
   const std::array<std::string_view, 2> fenced{spec.name, number};
-  sink_.execute_everywhere(spec, import != 0 ? Argv(fenced) : argv, place, slot_for(spec, sequence), client_.proto);
+  sink_.execute_everywhere(spec, import != 0 ? Argv(fenced) : argv, place, reply_slot_for(spec, sequence),
+                           client_.proto);
 }
 
-void CommandSender::send_swap(const CommandSpec& spec, Argv argv) {
+void CommandSender::send_swapdb(const CommandSpec& spec, Argv argv) {
   if (!run_alone(spec, argv)) return;
   const std::array words{kSwapDatabasesCommand.name, argv[1], argv[2]};
   const uint64_t sequence = open_reply_slot(spec, argv, {});

@@ -225,7 +225,7 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
   return out;
 }
 
-void CommandSender::send_message(const CommandSpec& spec, Argv argv) {
+void CommandSender::send_publish(const CommandSpec& spec, Argv argv) {
   Notice message = message_of(argv);
   const KeyPlace home{{}, home_slot(message)};
   if (spec.first_key != 0 && redirected(spec, home)) return;

@@ -20,7 +20,7 @@ namespace fs = std::filesystem;
 constexpr int64_t kClockSlack = 3600;
 constexpr size_t kCommonNameMax = 64;
 
-Error refused_order(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
+Error certificate_request_error(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
 bool is_there(const fs::path& path) {
   std::error_code ignored;
@@ -58,13 +58,14 @@ Result<void> replace_pem(const fs::path& path, const std::string& text, bool sec
 }
 
 Result<void> check_folder_and_key_paths(const CertsFolder& folder) {
-  if (folder.dir.empty() || folder.ca_key.empty()) return refused_order("--certs-dir and --ca-key must not be empty");
+  if (folder.dir.empty() || folder.ca_key.empty())
+    return certificate_request_error("--certs-dir and --ca-key must not be empty");
   std::error_code ignored;
   const fs::path way = fs::weakly_canonical(fs::absolute(folder.ca_key), ignored)
                            .lexically_relative(fs::weakly_canonical(fs::absolute(folder.dir), ignored));
   if (way.empty() || *way.begin() == "..") return {};
-  return refused_order(fmt::format("the CA's key {} must be outside {}: that folder goes to the nodes",
-                                   folder.ca_key.string(), folder.dir.string()));
+  return certificate_request_error(fmt::format("the CA's key {} must be outside {}: that folder goes to the nodes",
+                                               folder.ca_key.string(), folder.dir.string()));
 }
 
 Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std::string& stem,
@@ -73,11 +74,11 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
   const fs::path certificate = folder.dir / (stem + ".crt"), key = folder.dir / (stem + ".key");
   for (const fs::path& path : {certificate, key}) {
     if (!folder.overwrite && is_there(path))
-      return refused_order(path.string() + " exists already; --overwrite replaces it");
+      return certificate_request_error(path.string() + " exists already; --overwrite replaces it");
   }
   for (const fs::path& path : {folder.dir / kBundleFile, folder.ca_key}) {
     if (is_there(path)) continue;
-    return refused_order(
+    return certificate_request_error(
         path.string() + " does not exist: `cairnd cert create-ca` creates a CA, and --certs-dir and --ca-key name one");
   }
   CAIRN_TRY(const PemFile bundle, read_pem_file(folder.dir / kBundleFile));
@@ -85,8 +86,9 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
   CAIRN_TRY(const KeyPair pair, issue_certificate(bundle, signing, order));
   CAIRN_TRY(const auto made, certificates_in({certificate, pair.certificate}));
   if (made.front().ends <= folder.now) {
-    return refused_order(fmt::format("the CA of {} has expired on {}: `cairnd cert create-ca` makes a new one",
-                                     folder.ca_key.string(), utc_text(made.front().ends)));
+    return certificate_request_error(
+        fmt::format("the CA of {} has expired on {}: `cairnd cert create-ca` makes a new one", folder.ca_key.string(),
+                    utc_text(made.front().ends)));
   }
   CAIRN_TRY_VOID(replace_pem(key, pair.key, true));
   CAIRN_TRY_VOID(replace_pem(certificate, pair.certificate, false));
@@ -98,8 +100,8 @@ Result<CertsFolder::Written> create_signed(const CertsFolder& folder, const std:
 Result<CertsFolder::Written> CertsFolder::create_authority(int64_t lifetime) const {
   CAIRN_TRY_VOID(check_folder_and_key_paths(*this));
   if (!overwrite && is_there(ca_key)) {
-    return refused_order(ca_key.string() +
-                         " exists already. Name another --ca-key for an additional CA; --overwrite replaces this key");
+    return certificate_request_error(
+        ca_key.string() + " exists already. Name another --ca-key for an additional CA; --overwrite replaces this key");
   }
   const fs::path path = dir / kBundleFile;
   PemFile bundle;
@@ -126,7 +128,7 @@ Result<CertsFolder::Written> CertsFolder::create_node(std::vector<std::string> h
 Result<CertsFolder::Written> CertsFolder::create_client(const std::string& user, int64_t lifetime) const {
   if (user.empty() || user.size() > kCommonNameMax || user.find_first_of("/ ") != std::string::npos ||
       config::visible(user) != user)
-    return refused_order("the name of a user has 1 to 64 bytes, and no blank, slash or control character");
+    return certificate_request_error("the name of a user has 1 to 64 bytes, and no blank, slash or control character");
   return create_signed(*this, "client." + user, {user, {}, {now - kClockSlack, now + lifetime}});
 }
 
@@ -135,7 +137,7 @@ Result<CertsFolder::Written> CertsFolder::create_missing_certificates(std::vecto
   Written written;
   if (!is_there(dir / kBundleFile)) {
     if (is_there(ca_key))
-      return refused_order(
+      return certificate_request_error(
           fmt::format("{} is there, but not its certificate: copy ca.crt into {}", ca_key.string(), dir.string()));
     CAIRN_TRY(written, create_authority(kAuthorityLifetime));
   }

@@ -153,7 +153,7 @@ void TlsStream::feed(std::string_view bytes) {
   input_.append(bytes);
 }
 
-void TlsStream::shake() {
+void TlsStream::continue_tls_handshake() {
   if (state_ != State::kShaking) return;
   ERR_clear_error();
   const int result = SSL_do_handshake(ssl_);

@@ -45,7 +45,7 @@ class TlsStream {
   TlsFault fault() const { return fault_; }
 
   void feed(std::string_view bytes);   // Adds bytes received from the network.
-  void shake();                        // Advances the handshake as far as the input allows. CPU-intensive.
+  void continue_tls_handshake();       // Advances the handshake as far as the input allows. CPU-intensive.
   size_t read(std::span<char> space);  // Returns decrypted bytes. If they do not fill `space`, no more are ready.
   bool holds_input() const;            // read() may give something without feed()
   void write(std::string_view bytes);  // Encrypts all bytes into output().

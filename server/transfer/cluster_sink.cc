@@ -60,13 +60,13 @@ std::vector<Request> commands_for(const Piece& piece) {
       break;
     case ValueType::kBloom:
     case ValueType::kSeries:
-      out.emplace_back().add({"RESTORE", key, "0", rdb::append_blocks_payload(value), "REPLACE"});
+      out.emplace_back().add({"RESTORE", key, "0", rdb::payload_for_appending_blocks(value), "REPLACE"});
       break;
   }
   return out;
 }
 
-std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan) {
+std::vector<Request> stream_metadata_requests(const Piece& piece, const Plan& plan) {
   const rdb::Value& value = piece.value;
   const std::string& key = piece.key.name;
   std::vector<Request> out;
@@ -81,12 +81,12 @@ std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan) {
   return out;
 }
 
-std::vector<std::string> document_end_for(const Piece& last, std::string_view expire_ms) {
+std::vector<std::string> finish_document_command(const Piece& last, std::string_view expire_ms) {
   return {"RESTORE", last.key.name, std::string(expire_ms), rdb::document_end_payload(last.elements_so_far()),
           "ABSTTL",  "REPLACE"};
 }
 
-Result<void> ClusterSink::load_code() {
+Result<void> ClusterSink::load_scripts_and_functions() {
   const auto load = [&](std::initializer_list<std::string_view> words, const std::string& what) -> Result<void> {
     CAIRN_TRY(const std::string reply, target_.call(0, words));
     return reply.starts_with('-') ? with_context(flatten_reply(reply).error(), what) : Result<void>();
@@ -100,14 +100,14 @@ Result<void> ClusterSink::load_code() {
 Result<void> ClusterSink::take(const Piece& piece) {
   const uint64_t* database = plan_.database_of(piece.key);
   if (database == nullptr) return {};
-  if (!piece.whole.empty()) return send_small(*database, piece);
+  if (!piece.whole.empty()) return restore_small_key(*database, piece);
   CAIRN_TRY_VOID(target_.wait());  // so that the errors below are those of this key
-  const Result<void> done = write_large(*database, piece);
+  const Result<void> done = write_piece_of_large_key(*database, piece);
   return done ? done : with_context(done.error(), piece.key.text());
 }
 
 Result<void> ClusterSink::take_definition(const Command& definition) {
-  if (!plan_.objection_to(definition).empty()) return {};  // The first pass has reported it.
+  if (!plan_.unsupported_reason(definition).empty()) return {};  // The first pass has reported it.
   CAIRN_TRY(const std::string reply,
             target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
   if (is_error(reply, kIndexExists) || is_error(reply, kAliasExists))
@@ -115,14 +115,14 @@ Result<void> ClusterSink::take_definition(const Command& definition) {
   return plan_.check_definition_reply(definition, reply);
 }
 
-Result<void> ClusterSink::count_existing() {
+Result<void> ClusterSink::count_existing_key_or_fail() {
   if (existing_ == Existing::kFail)
     return Error{ErrorCode::kAlreadyExists, "it exists, though it did not at the check"};
   ++counts_.kept;
   return {};
 }
 
-Result<void> ClusterSink::send_small(uint64_t database, const Piece& piece) {
+Result<void> ClusterSink::restore_small_key(uint64_t database, const Piece& piece) {
   static const std::vector<std::string> kReplace{"REPLACE"};
   const Key& key = piece.key;
   if (is_due(key)) {
@@ -142,7 +142,7 @@ Result<void> ClusterSink::send_small(uint64_t database, const Piece& piece) {
       ++counts_.written;
       return {};
     }
-    const Result<void> done = exists ? count_existing() : flatten_reply(reply).error();
+    const Result<void> done = exists ? count_existing_key_or_fail() : flatten_reply(reply).error();
     return done ? done : with_context(done.error(), key.text());
   };
   return target_.send(database, std::move(request));
@@ -157,13 +157,13 @@ Result<std::vector<std::string>> ClusterSink::run_transaction_exactly_once(uint6
   return flatten_reply(reply);
 }
 
-Result<bool> ClusterSink::begin_large(uint64_t database, const Key& key) {
+Result<bool> ClusterSink::begin_large_key(uint64_t database, const Key& key) {
   CAIRN_TRY(const std::string expiry, target_.call(database, {"PEXPIRETIME", key.name}));
   CAIRN_TRY_VOID(flatten_reply(expiry));
   const bool due = is_due(key);
   counts_.due += due;
   if (expiry_reply_means_key_exists(expiry) && (due || existing_ != Existing::kReplace)) {
-    if (!due) CAIRN_TRY_VOID(count_existing());
+    if (!due) CAIRN_TRY_VOID(count_existing_key_or_fail());
     return false;
   }
   Request start;
@@ -210,8 +210,8 @@ Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece
 // key is no list any more.
 Result<void> ClusterSink::end_document(uint64_t database, const Piece& last) {
   Request request;
-  request.add({}, document_end_for(last, kUnfinished)).done = [](std::string_view reply,
-                                                                 bool repeated) -> Result<void> {
+  request.add({}, finish_document_command(last, kUnfinished)).done = [](std::string_view reply,
+                                                                        bool repeated) -> Result<void> {
     const bool had_run = repeated && reply.starts_with("-WRONGTYPE");
     return reply.starts_with('-') && !had_run ? flatten_reply(reply).error() : Result<void>();
   };
@@ -219,16 +219,16 @@ Result<void> ClusterSink::end_document(uint64_t database, const Piece& last) {
   return target_.wait();
 }
 
-Result<void> ClusterSink::write_large(uint64_t database, const Piece& piece) {
+Result<void> ClusterSink::write_piece_of_large_key(uint64_t database, const Piece& piece) {
   const Key& key = piece.key;
   if (piece.first()) {
-    CAIRN_TRY(writes_large_, begin_large(database, key));
+    CAIRN_TRY(writes_large_, begin_large_key(database, key));
   }
   if (!writes_large_) return {};
   CAIRN_TRY_VOID(write_elements(database, piece));
   if (!piece.last) return {};
   if (piece.value.type == ValueType::kJson) CAIRN_TRY_VOID(end_document(database, piece));
-  for (Request& command : stream_end_for(piece, plan_))
+  for (Request& command : stream_metadata_requests(piece, plan_))
     CAIRN_TRY_VOID(run_transaction_exactly_once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
   Request end;
   key.expire_ms == 0 ? end.add({"PERSIST", key.name}) : end.add({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});

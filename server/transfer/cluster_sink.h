@@ -10,9 +10,9 @@ namespace cairn::server::transfer {
 std::vector<Request> commands_for(const Piece& piece);
 // Returns the commands that follow the last piece of a large stream, one in each Request. They set the stream's
 // counters, and its consumer groups unless the plan has those.
-std::vector<Request> stream_end_for(const Piece& piece, const Plan& plan);
+std::vector<Request> stream_metadata_requests(const Piece& piece, const Plan& plan);
 // Returns the command that turns the list of a large document's parts into the document, which then has this expiry.
-std::vector<std::string> document_end_for(const Piece& last, std::string_view expire_ms);
+std::vector<std::string> finish_document_command(const Piece& last, std::string_view expire_ms);
 
 // The second pass of an import without commands, and the writer of a restore. A small key goes as one pipelined
 // RESTORE. A large key goes piece by piece, and each piece waits for the one before. A piece is a transaction with a
@@ -29,21 +29,21 @@ class ClusterSink final : public Sink {
   ClusterSink(Target& target, const Plan& plan, Existing existing, const Clock& clock, std::string run)
       : target_(target), plan_(plan), existing_(existing), clock_(clock), run_(std::move(run)) {}
 
-  Result<void> load_code();
+  Result<void> load_scripts_and_functions();
   Result<void> take(const Piece& piece) override;
   Result<void> take_definition(const Command& definition) override;
   const Counts& counts() const { return counts_; }  // The counts are complete only after Target::wait().
 
  private:
-  Result<void> send_small(uint64_t database, const Piece& piece);
+  Result<void> restore_small_key(uint64_t database, const Piece& piece);
   // Prepares the writing of a large key. Returns false if the key is not to be written.
-  Result<bool> begin_large(uint64_t database, const Key& key);
-  Result<void> write_large(uint64_t database, const Piece& piece);
+  Result<bool> begin_large_key(uint64_t database, const Key& key);
+  Result<void> write_piece_of_large_key(uint64_t database, const Piece& piece);
   Result<void> write_elements(uint64_t database, const Piece& piece);
   Result<void> write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands);
   Result<void> end_document(uint64_t database, const Piece& last);
   bool is_due(const Key& key) const { return !plan_.writes_due_keys && transfer::is_due(key.expire_ms, clock_); }
-  Result<void> count_existing();
+  Result<void> count_existing_key_or_fail();
   Result<std::vector<std::string>> run_transaction_exactly_once(uint64_t database, const Request& commands);
 
   Target& target_;

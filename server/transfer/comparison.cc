@@ -82,7 +82,7 @@ bool are_equal_documents(std::string_view one, std::string_view other) {
   return json::are_equal(source, left->value(), right->value()) && source.complete();
 }
 
-bool has_samples(std::string_view reply, const series::Samples& samples) {
+bool reply_matches_samples(std::string_view reply, const series::Samples& samples) {
   const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
   if (words.size() != 2 * samples.size()) return false;
   for (size_t i = 0; i < samples.size(); ++i) {
@@ -121,8 +121,8 @@ Result<void> Comparison::expect_left_out_keys_absent() {
 }
 
 // `what` must be a string literal, because it is used after this call.
-void Comparison::expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
-                        std::span<const std::string> more) {
+void Comparison::expect_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
+                              std::span<const std::string> more) {
   expect_that([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
               wanted.bytes.size(), what, std::move(Request().add(words, more)));
 }
@@ -169,10 +169,10 @@ Result<void> Comparison::take(const Piece& piece) {
   if (subject_->elements == 0 && piece.value.type == ValueType::kHash) return {};  // A hash without fields is no key.
   if (first_to_count) {
     seen_.push_back(hash64(key.name, subject_->key.database));
-    expect(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
+    expect_reply(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
     if (plan_.exact_expiries)
-      expect(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
-             {"PEXPIRETIME", key.name});
+      expect_reply(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
+                   {"PEXPIRETIME", key.name});
   }
   compare_elements(piece);
   return outcome_;
@@ -182,33 +182,33 @@ void Comparison::compare_elements(const Piece& piece) {
   const std::string& key = piece.key.name;
   const std::vector<std::string>& items = piece.value.items;
   const auto expect_length = [&](std::string_view command) {
-    if (piece.last) expect(Reply().number(subject_->elements), "another length", {command, key});
+    if (piece.last) expect_reply(Reply().number(subject_->elements), "another length", {command, key});
   };
   Reply each;
   switch (piece.value.type) {
     case ValueType::kString: return compare_string(key, items[0]);
     case ValueType::kList:
-      expect(Reply().texts(items), "other elements",
-             {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.elements_so_far() - 1)});
+      expect_reply(Reply().texts(items), "other elements",
+                   {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.elements_so_far() - 1)});
       return expect_length("LLEN");
     case ValueType::kSet:
       each.array(items.size());
       for (size_t i = 0; i < items.size(); ++i) each.number(1);
-      expect(each, "other members", {"SMISMEMBER", key}, items);
+      expect_reply(each, "other members", {"SMISMEMBER", key}, items);
       return expect_length("SCARD");
     case ValueType::kSortedSet:
       each.array(items.size());
       for (const double score : piece.value.scores) each.text(score_text(score == 0 ? 0 : score));  // Cairn has no -0
-      expect(each, "other members or scores", {"ZMSCORE", key}, items);
+      expect_reply(each, "other members or scores", {"ZMSCORE", key}, items);
       return expect_length("ZCARD");
     case ValueType::kHash: compare_fields(piece); return expect_length("HLEN");
     case ValueType::kStream:
-      compare_entries(piece);
+      compare_stream_entries(piece);
       if (piece.last) compare_groups(piece);
       return;
     case ValueType::kJson: return compare_document(piece);
     case ValueType::kBloom:
-      if (piece.last) compare_filter(piece);
+      if (piece.last) compare_bloom_item_count(piece);
       return;
     case ValueType::kSeries:
       compare_samples(piece);
@@ -236,7 +236,7 @@ void Comparison::compare_samples(const Piece& piece) {
   Request request;
   request.add({"TS.RANGE", piece.key.name, std::to_string(samples.front().ms), std::to_string(samples.back().ms),
                "COUNT", std::to_string(samples.size() + 1)});
-  expect_that([samples](std::string_view reply) { return has_samples(reply, samples); },
+  expect_that([samples](std::string_view reply) { return reply_matches_samples(reply, samples); },
               kSampleReplyBytes * samples.size(), "other samples", std::move(request));
 }
 
@@ -249,19 +249,19 @@ void Comparison::compare_series_options(const Piece& last) {
   info.status("duplicatePolicy").status(ascii_lower(series::kPolicyNames.at(static_cast<size_t>(options.policy))));
   info.status("labels").array(labels.size());
   for (const auto& [name, value] : labels) info.array(2).text(name).text(value);
-  expect(info, "another number of samples, or other options or labels", {"TS.INFO", last.key.name});
+  expect_reply(info, "another number of samples, or other options or labels", {"TS.INFO", last.key.name});
 }
 
 // Only a scan of another Cairn has a Bloom filter. No command shows its bits.
-void Comparison::compare_filter(const Piece& last) {
+void Comparison::compare_bloom_item_count(const Piece& last) {
   const bloom::Shape shape = bloom::Shape::decode(last.value.shape).value_or(bloom::Shape());
   uint64_t items = 0;
   for (const bloom::Layer& layer : shape.layers) items += layer.items;
-  expect(Reply().number(items), "another number of items", {"BF.CARD", last.key.name});
+  expect_reply(Reply().number(items), "another number of items", {"BF.CARD", last.key.name});
 }
 
 void Comparison::compare_string(const std::string& key, const std::string& value) {
-  if (!registers_of(value)) return expect(Reply().text(value), "another value", {"GET", key});
+  if (!registers_of(value)) return expect_reply(Reply().text(value), "another value", {"GET", key});
   const auto has_its_registers = [value](std::string_view reply) {
     ReplyHead head;
     return read_reply_head(reply, head) == ReplyState::kComplete && registers_of(head.text) == registers_of(value);
@@ -283,12 +283,12 @@ void Comparison::compare_fields(const Piece& piece) {
     due ? values.null() : values.text(value.items[2 * i + 1]);
     due ? expiries.any() : expiries.number(ms == 0 ? kNoExpiry : ms);
   }
-  expect(values, "other fields or values", {"HMGET", piece.key.name}, names);
-  expect(expiries, "other expiries of fields", {"HPEXPIRETIME", piece.key.name, "FIELDS", std::to_string(count)},
-         names);
+  expect_reply(values, "other fields or values", {"HMGET", piece.key.name}, names);
+  expect_reply(expiries, "other expiries of fields", {"HPEXPIRETIME", piece.key.name, "FIELDS", std::to_string(count)},
+               names);
 }
 
-void Comparison::compare_entries(const Piece& piece) {
+void Comparison::compare_stream_entries(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const std::string& key = piece.key.name;
   if (!value.entries.empty()) {
@@ -297,9 +297,9 @@ void Comparison::compare_entries(const Piece& piece) {
     size_t at = 0;
     for (const auto& [id, items] : value.entries)
       entries.array(2).text(id.text()).texts(std::span(value.items).subspan(std::exchange(at, at + items), items));
-    expect(entries, "other entries",
-           {"XRANGE", key, value.entries.front().first.text(), value.entries.back().first.text(), "COUNT",
-            std::to_string(value.entries.size() + 1)});
+    expect_reply(entries, "other entries",
+                 {"XRANGE", key, value.entries.front().first.text(), value.entries.back().first.text(), "COUNT",
+                  std::to_string(value.entries.size() + 1)});
   }
   if (!piece.last) return;
   Reply info;
@@ -310,7 +310,7 @@ void Comparison::compare_entries(const Piece& piece) {
       .text("last-generated-id")
       .text(value.last_id.text());
   info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
-  expect(info, "another length, or other ids", {"XINFO", "STREAM", key});
+  expect_reply(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
 
 // The times of consumers and deliveries are not compared, because commands show them only relative to now.
@@ -327,7 +327,7 @@ void Comparison::compare_groups(const Piece& piece) {
                           : groups.null())
         .any(2);
   }
-  expect(groups, "other groups", {"XINFO", "GROUPS", key});
+  expect_reply(groups, "other groups", {"XINFO", "GROUPS", key});
   for (const auto& [name, group] : piece.value.groups) {
     // Here the consumer with the empty name holds what XNACK has released, and it stays when those entries have gone.
     Reply consumers, with_nameless;
@@ -348,8 +348,8 @@ void Comparison::compare_groups(const Piece& piece) {
       Reply listed;
       listed.array(page.size());
       for (const Delivery& one : page) listed.array(4).text(one.id.text()).text(one.consumer).any().number(one.count);
-      expect(listed, "other pending entries",
-             {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
+      expect_reply(listed, "other pending entries",
+                   {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
     }
   }
 }

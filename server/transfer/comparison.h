@@ -34,17 +34,17 @@ class Comparison final : public Sink {
   using ReplyCheck = std::function<bool(std::string_view reply)>;
   void expect_that(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request);
   void compare_string(const std::string& key, const std::string& value);
-  void expect(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
-              std::span<const std::string> more = {});
+  void expect_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
+                    std::span<const std::string> more = {});
   void report_difference(uint64_t database, const std::string& key, std::string_view what);
   void compare_elements(const Piece& piece);
   void compare_fields(const Piece& piece);
-  void compare_entries(const Piece& piece);
+  void compare_stream_entries(const Piece& piece);
   void compare_groups(const Piece& piece);
   void compare_document(const Piece& piece);
   void compare_samples(const Piece& piece);
   void compare_series_options(const Piece& last);
-  void compare_filter(const Piece& last);
+  void compare_bloom_item_count(const Piece& last);
   // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
   // them; it differs from `database` under a prefix rule.
   Result<void> report_extra_keys(uint64_t database, uint64_t named_by);
@@ -66,7 +66,7 @@ class Comparison final : public Sink {
   const Report report_;
   Differing* differing_ = nullptr;
   std::shared_ptr<Subject> subject_;  // Null while the pieces of a key that is not compared come in.
-  Result<void> outcome_;              // The first error that expect() has met.
+  Result<void> outcome_;              // The first error that expect_reply() has met.
   std::vector<uint64_t> seen_;        // A hash of database and name for each key of the source.
 };
 

@@ -8,7 +8,7 @@
 
 namespace cairn::server::transfer {
 
-EmptiedDocument emptied_document_in(std::string_view version) {
+EmptiedDocument emptied_document_behavior_of(std::string_view version) {
   constexpr uint64_t kFirstThatDeletes = 8;
   uint64_t major = 0;
   if (!parse_whole_text(version.substr(0, version.find('.')), major)) return EmptiedDocument::kUnknown;
@@ -25,7 +25,7 @@ bool may_empty_document(std::span<const std::string> words) {
   return path && !path->steps.empty() && std::ranges::count_if(path->steps, goes_down) <= 1;
 }
 
-std::vector<std::string> keeping_emptied_document(std::span<const std::string> words) {
+std::vector<std::string> json_delete_keeping_empty_root(std::span<const std::string> words) {
   constexpr std::string_view kScript = R"lua(
 local key = KEYS[1]
 local expiry = redis.call('PEXPIRETIME', key)

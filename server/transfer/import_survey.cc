@@ -36,7 +36,7 @@ bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
     if (piece.whole.empty()) all += item.size() + kItemBytes;
   }
   if (piece.value.type == ValueType::kSeries) {  // Its labels and blocks are one argument.
-    longest = std::max(longest, rdb::append_blocks_payload(piece.value).size());
+    longest = std::max(longest, rdb::payload_for_appending_blocks(piece.value).size());
     if (piece.whole.empty()) all += longest;
   }
   if (longest > facts.argument_bytes) return false;
@@ -45,7 +45,7 @@ bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
   return all <= facts.command_bytes || (piece.whole.empty() && std::ranges::all_of(commands_for(piece), is_short));
 }
 
-bool is_too_deep(const std::string& word) {
+bool is_json_nested_too_deeply(const std::string& word) {
   if (std::cmp_less_equal(std::ranges::count_if(word, [](char c) { return c == '[' || c == '{'; }), json::kDepthMax))
     return false;
   const auto parsed = json::parse_text(word);
@@ -66,7 +66,7 @@ const uint64_t* Plan::database_of(const Key& key) const {
   return found == databases.end() || left_out.contains(key.offset) ? nullptr : &found->second;
 }
 
-std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::string> words) const {
+std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const std::string> words) const {
   size_t longest = 0, all = 4 * kItemBytes;
   for (const std::string& word : words) {
     longest = std::max(longest, word.size());
@@ -75,7 +75,7 @@ std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::str
   if (longest > argument_bytes || all > command_bytes)
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
   if (!takes_modules && (spec.categories & kAclJson) != 0) return needs_documents_level("a JSON document");
-  if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_too_deep))
+  if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_json_nested_too_deeply))
     return fmt::format("a JSON document with more than {} arrays and objects within each other", json::kDepthMax);
   if ((spec.categories & kAclTimeSeries) != 0 && (spec.flags & kTakesSamples) == 0 && has_too_many_labels(words))
     return "a time series with too many labels";
@@ -83,13 +83,13 @@ std::string Plan::objection_to(const CommandSpec& spec, std::span<const std::str
   rdb::Input in(std::string_view{words[3]});
   const auto type = static_cast<rdb::Type>(in.u8());
   if (type == rdb::Type::kModule) {
-    const std::string unreadable = rdb::unreadable_module(in.length());
+    const std::string unreadable = rdb::unreadable_module_text(in.length());
     return unreadable.empty() && !takes_modules ? needs_documents_level("data of a module") : unreadable;
   }
   return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
 }
 
-std::string Plan::objection_to(const Command& definition) const {
+std::string Plan::unsupported_reason(const Command& definition) const {
   const std::string what = definition_text(definition);
   if (!takes_modules) return needs_documents_level(what);
   if (!is_rule(definition)) return {};
@@ -193,7 +193,7 @@ Result<void> ImportSurvey::check(const Command& command, const ReplayAction& rep
   }
   const bool has_keys = replay_action.kind > ReplayAction::Kind::kSwap;
   const std::string objection =
-      replay_action.spec != nullptr ? plan_.objection_to(*replay_action.spec, command.words) : "";
+      replay_action.spec != nullptr ? plan_.unsupported_reason(*replay_action.spec, command.words) : "";
   if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
     return refusal(fmt::format("{} has {}, which Cairn cannot take{}", command.text(), objection,
                                has_keys ? ". --skip-unsupported leaves its keys out" : ""));
@@ -227,7 +227,7 @@ Result<void> ImportSurvey::take_command(const Command& command) {
 Result<void> ImportSurvey::take_definition(const Command& definition) {
   if (facts_.takes_modules && !plan_.databases.contains(definition.database) && !is_rule(definition))
     CAIRN_TRY_VOID(check_database(definition.database));
-  const std::string objection = plan_.objection_to(definition);
+  const std::string objection = plan_.unsupported_reason(definition);
   return objection.empty() ? Result<void>() : unsupported(nullptr, objection);
 }
 

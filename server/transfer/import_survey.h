@@ -67,9 +67,9 @@ struct Plan {
   const uint64_t* database_of(const Key& key) const;
   // Says which value in the command the cluster cannot store, as far as the arguments show. Empty: the cluster accepts
   // the command.
-  std::string objection_to(const CommandSpec& spec, std::span<const std::string> words) const;
+  std::string unsupported_reason(const CommandSpec& spec, std::span<const std::string> words) const;
   // Says why the cluster cannot take a definition, as far as that is known without asking. Empty: it may be sent.
-  std::string objection_to(const Command& definition) const;
+  std::string unsupported_reason(const Command& definition) const;
   // Whether this database of the cluster can have a rule of a time series between the two keys.
   bool can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const;
   // Takes the cluster's reply to a definition. A refusal is an error, unless the plan skips what is unsupported.
@@ -108,7 +108,9 @@ class ImportSurvey final : public Sink {
   Result<void> take_command(const Command& command) override;
   Result<void> take_definition(const Command& definition) override;
   void take_selected(uint64_t database) override { plan_.selected = database; }
-  void take_version(std::string_view version) override { plan_.emptied_document = emptied_document_in(version); }
+  void take_version(std::string_view version) override {
+    plan_.emptied_document = emptied_document_behavior_of(version);
+  }
   Result<void> take_code(Code kind, std::string_view text) override;
   Result<void> unsupported(const Key* key, const std::string& what) override;
   void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }

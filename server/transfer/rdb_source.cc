@@ -33,7 +33,7 @@ enum Opcode : uint8_t {
 
 constexpr std::string_view kRedisVersionOfValkey = "7.2.4";  // Every Valkey states this one in its INFO.
 
-std::string not_rdb(std::string_view start) {
+std::string explain_non_rdb_file(std::string_view start) {
   if (start.empty()) return "it is empty";
   constexpr std::pair<std::string_view, std::string_view> kPackers[] = {
       {"\x28\xb5\x2f\xfd", "zstd"}, {"\xfd\x37zXZ", "xz"}, {"BZh", "bzip2"}, {"PK\3\4", "zip"}, {"\4\x22M\x18", "lz4"}};
@@ -90,7 +90,7 @@ class RdbReader {
     const size_t name = head.starts_with("REDIS") ? 5 : head.starts_with("VALKEY") ? 6 : 0;
     const bool good = name != 0 && head.size() == 9 &&
                       std::from_chars(&head[name], &head[9], version_).ptr == &head[9] && version_ > 0;
-    in_.need(good, not_rdb(head));
+    in_.need(good, explain_non_rdb_file(head));
   }
 
   bool commands_follow() { return in_.peek() == '*' || in_.peek() == '#'; }
@@ -177,10 +177,10 @@ class RdbReader {
       before = piece.elements_so_far();
       return record_sink_result(sink_.take(piece));
     };
-    in_.keep(static_cast<char>(type), piece_bytes_);
+    in_.start_capture(static_cast<char>(type), piece_bytes_);
     const rdb::Value last =
         rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
-    std::string_view whole = in_.kept();
+    std::string_view whole = in_.finish_capture();
     if (!last.unsupported.empty()) return report_unsupported(&key_, last.unsupported);
     if (in_.long_texts() != long_texts) {
       const bool inside = last.type != ValueType::kString;

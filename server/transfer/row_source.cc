@@ -82,7 +82,8 @@ class RowReader final : Sink {
     if (has_databases(range_)) (void)enter_database(ctx, static_cast<uint8_t>(found.database));
     Call call(ctx, {});
     Key key{found.database, found.name, 0, offset_++};
-    if (KeyAccess access(ctx, found.name); call.take(access.peek())) key.expire_ms = access.meta().expire_ms;
+    if (KeyAccess access(ctx, found.name); call.record_read_result(access.peek()))
+      key.expire_ms = access.meta().expire_ms;
     uint64_t before = 0;
     for (std::optional<uint64_t> from_ms = 0; from_ms; view.drop_kept()) {
       series::Series series(call, found.name, series::Series::Reach::kOther);

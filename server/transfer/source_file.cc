@@ -14,11 +14,11 @@ namespace cairn::server::transfer {
 namespace {
 constexpr unsigned kReadBytes = 256U << 10;
 
-Error wrong_file(const std::string& path, const std::string& why) {
+Error invalid_source_file_error(const std::string& path, const std::string& why) {
   return {ErrorCode::kInvalidArgument, path + ": " + why};
 }
 
-Result<std::string> manifest_in(const std::string& path) {
+Result<std::string> find_aof_manifest(const std::string& path) {
   std::vector<std::string> found;
   std::error_code failed;
   for (std::filesystem::directory_iterator at(path, failed), end; !failed && at != end; at.increment(failed)) {
@@ -27,11 +27,12 @@ Result<std::string> manifest_in(const std::string& path) {
       found.push_back(at->path());
   }
   if (found.size() == 1) return found[0];
-  return wrong_file(path, found.empty() ? "it is a directory without a manifest. Name the dump.rdb or the appendonlydir"
-                                        : "it has several manifests. Name one of them");
+  return invalid_source_file_error(
+      path, found.empty() ? "it is a directory without a manifest. Name the dump.rdb or the appendonlydir"
+                          : "it has several manifests. Name one of them");
 }
 
-std::string start_of(gzFile file) {
+std::string read_first_bytes(gzFile file) {
   std::string text(kReadBytes, '\0');
   gzrewind(file);
   text.resize(static_cast<size_t>(std::max(gzread(file, text.data(), kReadBytes), 0)));
@@ -42,10 +43,11 @@ std::string start_of(gzFile file) {
 Result<SourceFile::Part> SourceFile::open_part(const std::string& path) {
   std::error_code failed;
   const auto status = std::filesystem::status(path, failed);
-  if (failed) return wrong_file(path, failed.message());
-  if (!is_regular_file(status)) return wrong_file(path, "it is read twice, so it must be a regular file");
+  if (failed) return invalid_source_file_error(path, failed.message());
+  if (!is_regular_file(status))
+    return invalid_source_file_error(path, "it is read twice, so it must be a regular file");
   Part part{path, std::filesystem::file_size(path, failed), {gzopen(path.c_str(), "rbe"), gzclose}};
-  if (!part.file) return wrong_file(path, std::generic_category().message(errno));
+  if (!part.file) return invalid_source_file_error(path, std::generic_category().message(errno));
   gzbuffer(part.file.get(), kReadBytes / 2);
   return part;
 }
@@ -54,17 +56,17 @@ Result<SourceFile> SourceFile::open(const std::string& path) {
   std::error_code failed;
   SourceFile source;
   source.listed_ = std::filesystem::is_directory(path, failed);
-  CAIRN_TRY(const std::string file, source.listed_ ? manifest_in(path) : Result<std::string>(path));
+  CAIRN_TRY(const std::string file, source.listed_ ? find_aof_manifest(path) : Result<std::string>(path));
   CAIRN_TRY(const Part part, open_part(file));
-  source.listed_ = source.listed_ || start_of(part.file.get()).starts_with("file ");
+  source.listed_ = source.listed_ || read_first_bytes(part.file.get()).starts_with("file ");
   source.listed_ ? void() : source.parts_.push_back(part);
-  if (source.listed_) CAIRN_TRY_VOID(source.open_listed(part));
+  if (source.listed_) CAIRN_TRY_VOID(source.open_files_in_manifest(part));
   return source;
 }
 
 // A line is "file NAME seq 1 type b". The base comes first, then the increments; history is left out.
-Result<void> SourceFile::open_listed(const Part& manifest) {
-  std::istringstream lines(start_of(manifest.file.get()));
+Result<void> SourceFile::open_files_in_manifest(const Part& manifest) {
+  std::istringstream lines(read_first_bytes(manifest.file.get()));
   for (std::string line; std::getline(lines, line);) {
     if (line.empty() || line.starts_with('#')) continue;
     std::map<std::string, std::string> fields;
@@ -72,7 +74,7 @@ Result<void> SourceFile::open_listed(const Part& manifest) {
     for (std::string name, value; words >> name >> std::quoted(value);) fields[name] = value;
     const std::string &name = fields["file"], &type = fields["type"];
     if (name.empty() || name.contains('/') || (type != "b" && type != "i" && type != "h"))
-      return wrong_file(manifest.path, "this line of the manifest is malformed: " + shown(line));
+      return invalid_source_file_error(manifest.path, "this line of the manifest is malformed: " + shown(line));
     if (type == "h") continue;
     const std::string path = std::filesystem::path(manifest.path).replace_filename(name);
     std::error_code failed;
@@ -80,7 +82,7 @@ Result<void> SourceFile::open_listed(const Part& manifest) {
     CAIRN_TRY(Part part, open_part(packed ? path + ".gz" : path));
     parts_.insert(type == "b" ? parts_.begin() : parts_.end(), std::move(part));
   }
-  return parts_.empty() ? wrong_file(manifest.path, "the manifest names no file") : Result<void>();
+  return parts_.empty() ? invalid_source_file_error(manifest.path, "the manifest names no file") : Result<void>();
 }
 
 Result<void> SourceFile::read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress) {

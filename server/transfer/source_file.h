@@ -28,7 +28,7 @@ class SourceFile {
     std::shared_ptr<gzFile_s> file;
   };
   static Result<Part> open_part(const std::string& path);
-  Result<void> open_listed(const Part& manifest);
+  Result<void> open_files_in_manifest(const Part& manifest);
 
   std::vector<Part> parts_;
   bool listed_ = false;  // Whether a manifest has listed the parts.

@@ -10,7 +10,7 @@ constexpr uint64_t kPassShare = 16;  // A scan is worthwhile once one in this ma
 constexpr int kTimeBits = 6;         // Distances in time keep this many significant bits.
 }  // namespace
 
-void DuePass::begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms) {
+void DuePass::begin_partial_scan(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms) {
   is_paused_ = false;
   taken_ms_ = taken_ms;
   now_ms_ = now_ms;
@@ -39,7 +39,7 @@ bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
   return true;
 }
 
-void DuePass::end_leg(DueRows& index, uint64_t read_bytes) {
+void DuePass::end_partial_scan(DueRows& index, uint64_t read_bytes) {
   read_bytes_ += read_bytes;
   index.fill(std::exchange(later_, DueRows(0)));
   index.fill(std::exchange(overdue_, DueRows(SIZE_MAX)));

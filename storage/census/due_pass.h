@@ -25,12 +25,12 @@ class DuePass {
 
   // Starts a segment for an index of `index_bytes`. The caller is consuming the rows expired by `taken_ms`. If that is
   // 0, the segment runs to the end of the tablet.
-  void begin_leg(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms);
+  void begin_partial_scan(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms);
   // Call this in key order. `expiry_ms` is 0 for tombstones and rows without expiry. Returns false if the segment is
   // full, so that the next one starts with this row.
   bool add(std::string_view key, uint64_t expiry_ms);
   // Moves the rows of the leg into `index`. After the last leg it tells the index when the next pass is due.
-  void end_leg(DueRows& index, uint64_t read_bytes);
+  void end_partial_scan(DueRows& index, uint64_t read_bytes);
 
   uint64_t from_ms() const { return from_ms_; }
   bool is_paused() const { return is_paused_; }  // Whether the pass stopped before the end of the tablet.

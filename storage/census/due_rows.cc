@@ -128,7 +128,7 @@ void DueRows::forget_before(uint64_t ms) {
   (void)process_buckets(ms - std::min<uint64_t>(ms, 1), kForgottenAtOnce, nullptr);
 }
 
-uint64_t DueRows::untaken_from_ms() const {
+uint64_t DueRows::earliest_unprocessed_expiry_ms() const {
   if (slots_.empty()) return complete_until_ms_;
   const uint64_t first = slots_.begin()->first;
   return std::min(complete_until_ms_, first - std::min(first, kPreciseMs));

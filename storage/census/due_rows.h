@@ -33,7 +33,7 @@ class DueRows {
   void forget_before(uint64_t ms);
 
   // Returns a lower bound for the expiry of all rows that take() has yet to return, including those not in the index.
-  uint64_t untaken_from_ms() const;
+  uint64_t earliest_unprocessed_expiry_ms() const;
 
   // Call this when a refill scan starts. The scan collects the rows that expire from complete_until_ms() on in a second
   // index, while this one records new writes. fill() merges the two.

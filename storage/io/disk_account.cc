@@ -36,7 +36,7 @@ void DiskAccount::note_refused_write() {
   quota_ = facts_.used + facts_.reserve;
 }
 
-std::optional<uint64_t> DiskAccount::reserve_beyond_quota() const {
+std::optional<uint64_t> DiskAccount::reserve_size_to_probe_quota() const {
   const bool budget_binds = quota_ && limits_.budget != 0 && *quota_ >= limits_.budget;
   if (!quota_ || budget_binds || facts_.free > kProbedFreeMax) return std::nullopt;
   return facts_.reserve + facts_.free + kProbeBeyondQuota;

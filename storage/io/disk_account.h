@@ -47,7 +47,7 @@ class DiskAccount {
   // An operator may raise the quota, which does not show in the free space. Returns a size of the reserve file that
   // exceeds the assumed quota, if a probe is worthwhile. The caller tries to grow the file to that size, and calls
   // forget_quota() if that succeeds.
-  std::optional<uint64_t> reserve_beyond_quota() const;
+  std::optional<uint64_t> reserve_size_to_probe_quota() const;
   void forget_quota() { quota_.reset(); }
 
   // Becomes true when the debts are no longer covered. To avoid flapping, it stays true until 2 % of the node's usable

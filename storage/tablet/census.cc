@@ -329,7 +329,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
       due_.fill_begun();
     }
     scan->pass = pass_;
-    if (scan->pass) scan->pass->begin_leg(due_shares_->share_of(due_), must_count ? 0 : taken_ms, now_ms);
+    if (scan->pass) scan->pass->begin_partial_scan(due_shares_->share_of(due_), must_count ? 0 : taken_ms, now_ms);
   }
   scan->waiters = uncounted_.size();
   scan->has_weight = has_weight_;
@@ -361,7 +361,7 @@ void TabletCensus::on_scan_done(RowScan& scan) {
   }
   if (scan.pass) {
     const size_t before = due_.bytes();
-    scan.pass->end_leg(due_, scan.read_bytes());
+    scan.pass->end_partial_scan(due_, scan.read_bytes());
     due_shares_->on_index_grown(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
     if (pass_) counts_.count_failed();  // A partial scan gives no row count.
@@ -392,7 +392,7 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
   };
   // With `rows_max` 0 the caller is waiting for expired rows to disappear, so the refill is not postponed.
   if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();
-  if (rows_max == 0) return untaken_from_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
+  if (rows_max == 0) return earliest_unprocessed_expiry_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   const size_t before = keys.size();
   const bool more = due_.take(now_ms, rows_max, keys);
   if (pass_ && !more && keys.size() == before) ask_for_leg();
@@ -401,11 +401,11 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
 
 uint64_t TabletCensus::awaited_from_ms(Duration patience) const {
   if (reads_.store().env().clock->now() >= asked_ + patience) return DueRows::kForEver;
-  return untaken_from_ms();
+  return earliest_unprocessed_expiry_ms();
 }
 
-uint64_t TabletCensus::untaken_from_ms() const {
-  return std::min(due_.untaken_from_ms(), pass_ ? pass_->from_ms() : DueRows::kForEver);
+uint64_t TabletCensus::earliest_unprocessed_expiry_ms() const {
+  return std::min(due_.earliest_unprocessed_expiry_ms(), pass_ ? pass_->from_ms() : DueRows::kForEver);
 }
 
 }  // namespace cairn::storage

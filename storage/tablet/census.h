@@ -73,7 +73,8 @@ class TabletCensus {
   void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }
 
  private:
-  uint64_t untaken_from_ms() const;  // Like DueRows::untaken_from_ms(), but allows for an unfinished scan.
+  uint64_t earliest_unprocessed_expiry_ms()
+      const;  // Like DueRows::earliest_unprocessed_expiry_ms(), but allows for an unfinished scan.
   struct Waiter {
     RowSum sum;       // The count at the time of the call, corrected by each finished lookup.
     uint64_t newest;  // The number of the last lookup that affects this count.

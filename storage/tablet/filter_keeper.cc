@@ -22,7 +22,7 @@ std::vector<RunMemory> memory_of_runs(std::span<const std::shared_ptr<const Vers
 }
 }  // namespace
 
-std::vector<bool> FilterKeeper::choose(std::span<const RunMemory> runs) {
+std::vector<bool> FilterKeeper::choose_runs_keeping_filters(std::span<const RunMemory> runs) {
   const uint64_t bytes_max = store_.options().index_bytes_max;
   FilterChoice choice = choose_filters(runs, bytes_max);
   lacks_filters_ = std::ranges::find(choice.holds, false) != choice.holds.end();
@@ -32,9 +32,10 @@ std::vector<bool> FilterKeeper::choose(std::span<const RunMemory> runs) {
   return std::move(choice.holds);
 }
 
-std::vector<const Sstable*> FilterKeeper::choose_at_start(std::span<const std::shared_ptr<const Version>> versions) {
+std::vector<const Sstable*> FilterKeeper::choose_filters_to_load_at_start(
+    std::span<const std::shared_ptr<const Version>> versions) {
   const std::vector<RunMemory> runs = memory_of_runs(versions);
-  std::vector<bool> holds = choose(runs);
+  std::vector<bool> holds = choose_runs_keeping_filters(runs);
   uint64_t bytes = 0;
   for (size_t i = 0; i < runs.size(); ++i) bytes += holds[i] ? runs[i].filter_bytes : 0;
   if (bytes > store_.options().start_filter_bytes) {
@@ -69,7 +70,7 @@ void FilterKeeper::rebalance_filters() {
   const std::vector<RangeId> ranges = store_.tablets();
   std::vector<std::shared_ptr<const Version>> versions;
   for (const RangeId range : ranges) versions.push_back(store_.find_impl(range)->version());
-  const std::vector<bool> holds = choose(memory_of_runs(versions));
+  const std::vector<bool> holds = choose_runs_keeping_filters(memory_of_runs(versions));
   std::vector<Read> reads;
   uint64_t read_bytes = 0;
   for (size_t i = 0, next = 0; i < ranges.size(); ++i) {
@@ -94,10 +95,10 @@ void FilterKeeper::rebalance_filters() {
     versions[i].reset();  // The tablet lets go of its version in the background.
     if (has_dropped) tablet.refresh_filters();
   }
-  if (!reads.empty()) read(std::move(reads));
+  if (!reads.empty()) load_filters_in_background(std::move(reads));
 }
 
-void FilterKeeper::read(std::vector<Read> reads) {
+void FilterKeeper::load_filters_in_background(std::vector<Read> reads) {
   CAIRN_ASSERT(!reading_);
   reading_ = true;
   store_.env().background->submit(

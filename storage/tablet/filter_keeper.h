@@ -25,7 +25,7 @@ class FilterKeeper {
 
   // Returns the tables whose filters must be loaded at startup, given the versions of all tablets. If the filters are
   // large, the optional ones are loaded later in the background.
-  std::vector<const Sstable*> choose_at_start(std::span<const std::shared_ptr<const Version>> versions);
+  std::vector<const Sstable*> choose_filters_to_load_at_start(std::span<const std::shared_ptr<const Version>> versions);
   void tables_changed();
   // See StoreResources.
   uint64_t all_bytes() const { return all_bytes_; }
@@ -38,10 +38,10 @@ class FilterKeeper {
     Result<std::shared_ptr<const Filter>> filter = nullptr;
   };
   // Says for each run whether its filters belong into memory.
-  std::vector<bool> choose(std::span<const RunMemory> runs);
+  std::vector<bool> choose_runs_keeping_filters(std::span<const RunMemory> runs);
   void schedule_rebalance();
   void rebalance_filters();
-  void read(std::vector<Read> reads);
+  void load_filters_in_background(std::vector<Read> reads);
   void on_filters_read(std::shared_ptr<std::vector<Read>> reads);
   void back_off_after(const std::vector<const Read*>& failed);
 

@@ -76,13 +76,13 @@ void MissingTables::look() {
         if (alive.expired()) return false;
         auto names = shared->fs->list(shared->sst_dir);
         loop->post([this, alive, names = names ? std::move(*names) : std::vector<std::string>()] {
-          if (!alive.expired()) find_missing(names);
+          if (!alive.expired()) rewrite_missing_sstables(names);
         });
         return false;
       });
 }
 
-void MissingTables::find_missing(const std::vector<std::string>& names) {
+void MissingTables::rewrite_missing_sstables(const std::vector<std::string>& names) {
   CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
   std::vector<uint64_t> listed;

@@ -26,7 +26,7 @@ class MissingTables {
   void look();  // Starts a check, unless the previous one is still running.
 
  private:
-  void find_missing(const std::vector<std::string>& names);
+  void rewrite_missing_sstables(const std::vector<std::string>& names);
   void rewrite(RangeId range, std::shared_ptr<const Sstable> table);
   void on_rewrite_done(RangeId range, const Sstable& table, const Result<bool>& result);
 

@@ -10,7 +10,7 @@ namespace cairn::storage {
 namespace {
 
 // A corrupt or missing file marks only its tablet as corrupt. Any other error fails the start of the store.
-Result<void> note_failure(OpenedTables& opened, Error error) {
+Result<void> mark_corrupt_or_fail(OpenedTables& opened, Error error) {
   if (error.code != ErrorCode::kCorruption && error.code != ErrorCode::kNotFound) return error;
   opened.damage = std::move(error);
   opened.damage->code = ErrorCode::kCorruption;
@@ -72,7 +72,7 @@ Result<std::vector<OpenedTables>> open_without_filters(const StoreShared& shared
     if (table) {
       tablets[tablet].tables.emplace_back(*info, std::move(*table));
     } else {
-      CAIRN_TRY_VOID(note_failure(tablets[tablet], std::move(table).error()));
+      CAIRN_TRY_VOID(mark_corrupt_or_fail(tablets[tablet], std::move(table).error()));
     }
   }
   return tablets;
@@ -87,7 +87,7 @@ Result<void> read_chosen_filters(std::vector<OpenedTables>& tablets, BackgroundE
   };
   std::vector<std::shared_ptr<const Version>> versions;
   for (const OpenedTables& opened : tablets) versions.push_back(make_version(opened.tables, families));
-  std::vector<const Sstable*> chosen = keeper.choose_at_start(versions);
+  std::vector<const Sstable*> chosen = keeper.choose_filters_to_load_at_start(versions);
   std::ranges::sort(chosen);
   std::vector<Reading> readings;
   for (OpenedTables& opened : tablets) {
@@ -101,7 +101,7 @@ Result<void> read_chosen_filters(std::vector<OpenedTables>& tablets, BackgroundE
     if (filter) {
       table->set_filter(std::move(*filter));
     } else {
-      CAIRN_TRY_VOID(note_failure(*tablet, std::move(filter).error()));
+      CAIRN_TRY_VOID(mark_corrupt_or_fail(*tablet, std::move(filter).error()));
     }
   }
   return {};

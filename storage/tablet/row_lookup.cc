@@ -42,7 +42,7 @@ bool RowLookup::step() {
   const size_t end =
       std::min(sorted_.size(), next_ + std::clamp<size_t>(kLookupSliceProbes / runs, 1, kLookupSliceRows));
   while (next_ < end && !failed) look_up_batch();
-  for (size_t rows = 0; rows < kLookupSliceRows && !prefixes.empty() && !failed; ++rows) weigh_next_row();
+  for (size_t rows = 0; rows < kLookupSliceRows && !prefixes.empty() && !failed; ++rows) add_size_of_next_deleted_row();
   return (next_ < sorted_.size() || !prefixes.empty()) && !failed;
 }
 
@@ -98,7 +98,7 @@ void RowLookup::look_in_tables(const HashedKey& wanted) {
 }
 
 // Takes one step under the last of `prefixes`.
-void RowLookup::weigh_next_row() {
+void RowLookup::add_size_of_next_deleted_row() {
   const UnweighedPrefix& deleted = prefixes.back();
   const bool begins = !cursor_;
   if (begins) {

@@ -67,7 +67,7 @@ class RowLookup {
   bool look_in_memtables(const HashedKey& wanted);  // False: no memtable knows the key.
   void prefetch_blocks(const std::vector<HashedKey>& batch) const;
   void look_in_tables(const HashedKey& wanted);
-  void weigh_next_row();
+  void add_size_of_next_deleted_row();
 
   std::vector<std::string_view> sorted_;  // These are views into `keys`.
   size_t next_ = 0;                       // The first of `sorted_` that is still to be looked up.

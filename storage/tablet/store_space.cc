@@ -24,7 +24,7 @@ constexpr size_t kRunsOfGroup = 4;
 // Returns the temporary disk space that a compaction of the tablet needs. An input SSTable is deleted only after its
 // last row is copied, so one table per merged run coexists with the output table. Time windows are never merged with
 // each other, so only the largest one counts.
-uint64_t bytes_to_merge(const TabletImpl& tablet, const CompactionOptions& options) {
+uint64_t compaction_temp_bytes(const TabletImpl& tablet, const CompactionOptions& options) {
   const StrategyKind kind = std::get<0>(tablet.profile());
   uint64_t window = 0, all = 0;
   std::vector<uint64_t> of_runs;
@@ -73,7 +73,7 @@ StoreSpace::Needs StoreSpace::needs() const {
   if (needs_) return *needs_;
   Needs needs;
   for (const auto& [range, tablet] : tablets_) {
-    needs.merge_bytes = std::max(needs.merge_bytes, bytes_to_merge(*tablet, store_.options().compaction));
+    needs.merge_bytes = std::max(needs.merge_bytes, compaction_temp_bytes(*tablet, store_.options().compaction));
     needs.manifest_bytes += kManifestBytesOfTable;
     for (const Run& run : tablet->version()->runs) needs.manifest_bytes += run.infos.size() * kManifestBytesOfTable;
   }
@@ -117,13 +117,13 @@ bool StoreSpace::on_disk_status(const DiskStatus& status) {
   return reclaims_;
 }
 
-// Returns by how much a full compaction would lower bytes_to_merge(). The node holds that space back, so lowering it
-// helps a full disk as much as deleting data. Many runs can be merged in groups, but splitting one large table is
-// possible only if it fits on the disk twice.
+// Returns by how much a full compaction would lower compaction_temp_bytes(). The node holds that space back, so
+// lowering it helps a full disk as much as deleting data. Many runs can be merged in groups, but splitting one large
+// table is possible only if it fits on the disk twice.
 uint64_t StoreSpace::avoidable_merge_bytes(const TabletImpl& tablet) const {
   if (!disk_is_full()) return 0;
   const CompactionOptions& options = store_.options().compaction;
-  const uint64_t owed = bytes_to_merge(tablet, options);
+  const uint64_t owed = compaction_temp_bytes(tablet, options);
   const StrategyKind kind = std::get<0>(tablet.profile());
   const uint64_t avoidable =
       owed - std::min(owed, uncut_table_bytes_max(options, kind) + options.table_bytes_max(kind));
@@ -172,7 +172,7 @@ void StoreSpace::on_compaction_done(RangeId range, bool succeeded) {
   for (const auto& [id, other] : tablets_) other->maybe_compact();  // Start the compactions that waited for this one.
 }
 
-Result<void> StoreSpace::give_up(RangeId range, const std::string& why) {
+Result<void> StoreSpace::discard_tablet_data(RangeId range, const std::string& why) {
   TabletImpl* tablet = store_.find_impl(range);
   if (tablet == nullptr || is_changing_(range))
     return Error{ErrorCode::kUnavailable, "range " + std::to_string(range.value) + " is being reshaped or replaced"};

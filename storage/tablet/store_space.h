@@ -45,7 +45,7 @@ class StoreSpace {
   // Deletes the files of a stale tablet, with one durable manifest edit. The tablet then serves nothing until a
   // snapshot is installed, and is empty after a restart. Fails with kUnavailable during a split, merge or snapshot
   // installation.
-  Result<void> give_up(RangeId range, const std::string& why);
+  Result<void> discard_tablet_data(RangeId range, const std::string& why);
 
   // The store and its tablets call the remaining functions.
   bool disk_is_full() const { return status_ && status_->full; }

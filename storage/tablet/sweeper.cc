@@ -112,16 +112,16 @@ void Sweeper::on_timer() {
   if (rounds_left_ > 0 && (!busy || for_reads)) {
     if (flushing && !busy) return;  // The timer restarts when the flush ends.
     --rounds_left_;
-    return sample(false, gain_min_);
+    return start_sampling_job(false, gain_min_);
   }
   if (busy && maybe_obsolete_by_prefixes_ >= options.memtable_bytes) {
     maybe_obsolete_by_prefixes_ = 0;
-    return sample(true, options.memtable_bytes);
+    return start_sampling_job(true, options.memtable_bytes);
   }
   if (busy) start_timer();
 }
 
-void Sweeper::sample(bool busy, uint64_t gain_min) {
+void Sweeper::start_sampling_job(bool busy, uint64_t gain_min) {
   CAIRN_ASSERT_MSG(!sampling_ && chosen_.empty(), "samples are drawn beside other samples or sweeps");
   sampling_ = true;
   StoreImpl& store = tablet_.store();
@@ -143,7 +143,7 @@ void Sweeper::sample(bool busy, uint64_t gain_min) {
 }
 
 // Applies the memtables to the sample. Returns true if they make a row obsolete that no SSTable does.
-bool Sweeper::apply_memtables(TableSample& sample) const {
+bool Sweeper::mark_rows_hidden_by_memtables(TableSample& sample) const {
   const ReadView view = tablet_.view();
   bool hides = false;
   for (TableSample::Drawn& row : sample.rows) {
@@ -167,7 +167,7 @@ void Sweeper::on_samples_done(SampleJob& job, bool busy, uint64_t gain_min) {
   if (job.error) return tablet_.report_corruption(*job.error);
   bool needs_flush = false;
   for (TableSample& sample : job.samples) {
-    const bool by_memtables = apply_memtables(sample);
+    const bool by_memtables = mark_rows_hidden_by_memtables(sample);
     if (!is_worth_a_sweep(sample, busy, tablet_.store().options().compaction.space)) continue;
     const uint64_t gone = sample.bytes_from(RowFate::kOverwritten);
     chosen_.push_back({sample.table, sample.bytes - gone, gone});

@@ -59,9 +59,9 @@ class Sweeper {
   void start_timer();
   void on_timer();
   void estimate_obsolete_bytes(const Recent& recent);
-  void sample(bool busy, uint64_t gain_min);
+  void start_sampling_job(bool busy, uint64_t gain_min);
   void on_samples_done(SampleJob& job, bool busy, uint64_t gain_min);
-  bool apply_memtables(TableSample& sample) const;
+  bool mark_rows_hidden_by_memtables(TableSample& sample) const;
   uint64_t min_bytes_to_free() const;
 
   TabletImpl& tablet_;

@@ -12,7 +12,7 @@ namespace {
 constexpr uint64_t kDrawsPerTable = 48;
 
 // Larger rows are drawn more often.
-uint32_t draw_slot(const Block& block, uint64_t chance) {
+uint32_t pick_row_weighted_by_size(const Block& block, uint64_t chance) {
   const auto weight = [&](uint32_t slot) { return 1 + block.suffix(slot).size() + block.value(slot).size(); };
   uint64_t all = 0;
   for (uint32_t slot = 0; slot < block.rows(); ++slot) all += weight(slot);
@@ -72,7 +72,7 @@ Result<uint64_t> SampleJob::sample_table(const Run& run, size_t index) {
         CAIRN_TRY(block, table.read_block(ordinal));
         bytes += table.stored_bytes(ordinal);
       }
-      const uint32_t slot = draw_slot(*block, hash64(info.smallest, i));
+      const uint32_t slot = pick_row_weighted_by_size(*block, hash64(info.smallest, i));
       block->key(slot, key);
       row = block->row(slot);
     }

@@ -17,7 +17,7 @@ std::vector<TabletImage::File> TabletImage::files() const {
   return files;
 }
 
-Result<void> TabletImage::check(size_t file) const {
+Result<void> TabletImage::verify_file(size_t file) const {
   TableScrub scrub(fs_, tables_of(*version_).at(file).second);
   for (bool more = true; more;) {
     CAIRN_TRY(more, scrub.step());

@@ -33,7 +33,7 @@ class TabletImage {
     uint64_t bytes = 0;
   };
   std::vector<File> files() const;
-  Result<void> check(size_t file) const;  // Reads a file from disk and verifies all its blocks.
+  Result<void> verify_file(size_t file) const;  // Reads a file from disk and verifies all its blocks.
   // As Checkpoint::manifest. `hashes`: the FileHash of each file.
   std::string manifest(std::span<const uint64_t> hashes) const;
 

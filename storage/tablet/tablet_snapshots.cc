@@ -97,7 +97,7 @@ class CheckpointJob {
 
 // Returns the row count that saves the receiver a scan, if there is one. After a clear, the count disagrees with the
 // SSTables until the next flush. If some rows expire, the receiver must scan anyway to find their expiry times.
-std::optional<RowSum> rows_to_send(const TabletImpl& tablet) {
+std::optional<RowSum> row_count_for_snapshot(const TabletImpl& tablet) {
   const std::optional<RowSum> rows = tablet.table_rows();
   const bool awaits_clear = tablet.flushed().index.value < tablet.view().clear_sequence >> kOrdinalBits;
   return rows && rows->expiring == 0 && !awaits_clear ? rows : std::nullopt;
@@ -107,7 +107,7 @@ std::optional<RowSum> rows_to_send(const TabletImpl& tablet) {
 void start_checkpoint_job(TabletImpl& tablet, const TabletImage& image, TabletSnapshots::CheckpointDone answer) {
   StoreImpl& store = tablet.store();
   auto done = std::make_shared<TabletSnapshots::CheckpointDone>(std::move(answer));
-  auto job = std::make_shared<CheckpointJob>(store.shared(), image, rows_to_send(tablet));
+  auto job = std::make_shared<CheckpointJob>(store.shared(), image, row_count_for_snapshot(tablet));
   store.jobs().submit(JobKind::kCopy, [job, done, loop = store.env().loop, alive = store.alive(),
                                        weak = tablet.weak_from_this(), life = tablet.life()] {
     const PacedSlice slice = job->step();
@@ -120,7 +120,7 @@ void start_checkpoint_job(TabletImpl& tablet, const TabletImage& image, TabletSn
       if (!result && is_current) source->report_corruption(result.error());
       // The row count of the last flush may have become known while the job ran.
       if (result && is_current && !result->rows && source->flushed().index == result->position.index)
-        result->rows = rows_to_send(*source);
+        result->rows = row_count_for_snapshot(*source);
       (*done)(std::move(result));
     });
     return slice;

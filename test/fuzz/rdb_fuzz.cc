@@ -25,7 +25,7 @@ struct Collector final : transfer::Sink {
     check(piece.whole.empty() || type == ValueType::kSeries || restores(piece.whole, piece.version),
           "RESTORE refuses a small key");
     if (type == ValueType::kBloom) {
-      const std::string addition = rdb::append_blocks_payload(piece.value);
+      const std::string addition = rdb::payload_for_appending_blocks(piece.value);
       check(restores(rdb::check_footer(addition)->body.substr(1), 9), "RESTORE refuses blocks of a filter");
     }
     for (Decoder in(piece.value.series.blocks); !in.at_end();) {

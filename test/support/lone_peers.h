@@ -43,7 +43,9 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
     done(text);
   }
   void refresh_keyspaces(server::ReplyDone done) override { done("+OK\r\n"); }
-  void fill_vacancy(uint32_t, server::ReplyDone done) override { done("-ERR this node has no cluster\r\n"); }
+  void create_keyspace_for_database(uint32_t, server::ReplyDone done) override {
+    done("-ERR this node has no cluster\r\n");
+  }
 
  private:
   server::SubscriberCounts audience_;

@@ -88,7 +88,7 @@ AdminReply list_jobs(const AdminSources& s, bool all) {
   return json_reply(list);
 }
 
-AdminReply no_job() {
+AdminReply job_not_found_reply() {
   return Problem{.status = 404,
                  .detail = "no such job is known",
                  .hint =
@@ -124,7 +124,8 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
     const std::optional<Job> job = find_job(s_, id);
     if (!job) {
       if (const auto owner = remote_owner(s_, *call_)) return s_.forward(*owner, passed_on(), done_);
-      return is_known_cluster_wide(id) && !is_flag_set(*call_, "local") ? ask_other_nodes() : done_(no_job());
+      return is_known_cluster_wide(id) && !is_flag_set(*call_, "local") ? ask_other_nodes()
+                                                                        : done_(job_not_found_reply());
     }
     if (job->has_ended() || time_left() == 0 || (s_.stopping && s_.stopping()))
       return done_(json_reply(job_json(s_.node->directory(), *job)));
@@ -148,7 +149,7 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
         self->s_.range_executor->post([self, reply = std::move(reply)] { self->take(reply); });
       });
     }
-    take(no_job());
+    take(job_not_found_reply());
   }
 
   void take(const AdminReply& reply) {
@@ -162,7 +163,7 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
   const CallPointer call_;
   const Instant deadline_;
   AdminDone done_;
-  AdminReply answer_ = no_job();  // The best answer from the other nodes so far.
+  AdminReply answer_ = job_not_found_reply();  // The best answer from the other nodes so far.
   Duration pause_ = kFirstJobPause;
   size_t unanswered_ = 0;
 };
@@ -212,7 +213,7 @@ void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& d
   const std::optional<Job> job = find_job(s, *call.text("id"));
   if (!job) {
     const std::optional<NodeId> owner = remote_owner(s, call);
-    if (!owner) return done(no_job());
+    if (!owner) return done(job_not_found_reply());
     return s.forward(*owner, request_for_other_node(call, fmt::format("dry_run={}", dry_run)), done);
   }
   if (job->kind == Job::Kind::kScrub && !job->has_ended()) return cancel_scrub_job(s, *job, dry_run, done);

@@ -30,7 +30,7 @@ HealthReport::Feed feed_health(const NodeAdmin& node, KeyspaceId keyspace) {
 
 // Applies a JSON patch to the feed: absent fields are kept, and null restores the default. Returns the encoded Feed, or
 // a validation error.
-std::variant<std::string, Problem> wanted_feed(const Feed& before, const json& wanted) {
+std::variant<std::string, Problem> apply_json_patch_to_feed(const Feed& before, const json& wanted) {
   if (wanted.is_null()) return std::string();
   const auto text = [&](const char* field, std::string_view present, std::string_view usual) {
     if (!wanted.contains(field)) return std::string(before.is_on() ? present : usual);
@@ -107,10 +107,10 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
                  const AdminDone& done) {
   NodeAdmin& node = *sources.node;
   const Feed before = Feed::decode(node.directory().feed(keyspace));
-  const auto chosen = wanted_feed(before, wanted);
+  const auto chosen = apply_json_patch_to_feed(before, wanted);
   if (const auto* mistake = std::get_if<Problem>(&chosen)) return done(mistake->reply());
   const Request request{.kind = Request::Kind::kSetFeed, .slot = keyspace.value, .text = std::get<std::string>(chosen)};
-  const Result<DirectoryChange> change = node.preview(request);
+  const Result<DirectoryChange> change = node.plan_request_without_applying(request);
   if (!change) {
     return done(
         Problem{.status = 409, .detail = change.error().message, .hint = "Nothing was changed.", .field = "feed"}

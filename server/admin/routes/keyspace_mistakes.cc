@@ -49,7 +49,7 @@ std::optional<Problem> mistake_in_replication(const KeyspaceRecord& wanted, cons
 
 }  // namespace
 
-std::optional<Problem> mistake_in_lists(const KeyspaceRecord& wanted) {
+std::optional<Problem> mistake_in_prefixes_or_zones(const KeyspaceRecord& wanted) {
   for (const PrefixRule& rule : wanted.rules) {
     if (const Result<void> good = check_prefix(rule.prefix); !good)
       return invalid_choice("prefixes", good.error().message);
@@ -62,7 +62,7 @@ std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, con
   if (const auto mistake = check_name_and_sharding(wanted)) return invalid_choice(mistake->field, mistake->text);
   const bool retains = wanted.retention_ms != 0;
   for (const auto& mistake :
-       {mistake_in_lists(wanted),
+       {mistake_in_prefixes_or_zones(wanted),
         invalid_choice("ranges_min", ranges_min_objection(wanted, wanted.sharding == Sharding::kWhole, kBuildLevel)),
         invalid_choice(retains ? "retention" : "compaction.window", retention_objection(wanted, retains, kBuildLevel)),
         invalid_choice("max_bytes", size_limit_objection(wanted, kBuildLevel))}) {

@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 // Checks the prefixes and the leader zones, whose form does not depend on the other choices.
-std::optional<Problem> mistake_in_lists(const KeyspaceRecord& wanted);
+std::optional<Problem> mistake_in_prefixes_or_zones(const KeyspaceRecord& wanted);
 // Also finds choices that contradict each other. `directory` gives the default number of replicas.
 std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, const Directory& directory);
 

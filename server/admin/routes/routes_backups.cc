@@ -17,7 +17,7 @@ namespace {
 
 using nlohmann::json;
 
-std::string text_or_none(const RouteCall& call, std::string_view name) {
+std::string parameter_or_empty(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr ? *call.text(name) : "";
 }
 
@@ -27,7 +27,7 @@ AdminReply backup_problem(const Error& error) {
   return Problem{.status = conflicts ? 409U : 503U, .detail = error.message}.reply();
 }
 
-std::optional<AdminReply> unknown_store(const AdminSources& s, const std::string& name) {
+std::optional<AdminReply> reply_if_unknown_store(const AdminSources& s, const std::string& name) {
   const auto store = backup::find_store(s.config->backup, name);
   if (store) return std::nullopt;
   return Problem{.status = 404,
@@ -114,7 +114,7 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
   const std::string& store = *call->text("store");
   const bool ends =
       schedule.every_ms == 0 && !schedule.before_flush && BackupCatalog::of(s.node->directory()).stores.contains(store);
-  if (auto unknown = unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
+  if (auto unknown = reply_if_unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
   s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
     if (!set) return done(backup_problem(set.error()));
     done(json_reply(schedule_json(store, BackupCatalog::of(s.node->directory()).stores[store], s.node->wall_ms())));
@@ -122,8 +122,8 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
 }
 
 void list_stored_backups(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  const std::string store = text_or_none(*call, "store");
-  if (auto unknown = unknown_store(s, store)) return done(std::move(*unknown));
+  const std::string store = parameter_or_empty(*call, "store");
+  if (auto unknown = reply_if_unknown_store(s, store)) return done(std::move(*unknown));
   const RestoreSources sources =
       restore_sources(BackupCatalog::of(s.node->directory()), backup::find_store(s.config->backup, store)->name);
   s.backups->list(store, [done, sources](const Result<std::vector<backup::Summary>>& all) {
@@ -146,17 +146,17 @@ std::optional<Problem> mistake_in(const BackupOrder& order, const RouteCall& cal
 }
 
 void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const RouteCall& call, const AdminDone& done) {
-  const std::string id = text_or_none(call, "id");
+  const std::string id = parameter_or_empty(call, "id");
   const BackupOrder order{kind,
-                          text_or_none(call, "store"),
+                          parameter_or_empty(call, "store"),
                           id == "latest" ? "" : id,
-                          text_or_none(call, "keyspace"),
-                          text_or_none(call, "as"),
-                          text_or_none(call, "deep") == "true",
-                          text_or_none(call, "users") == "true",
-                          text_or_none(call, "replace") == "true"};
+                          parameter_or_empty(call, "keyspace"),
+                          parameter_or_empty(call, "as"),
+                          parameter_or_empty(call, "deep") == "true",
+                          parameter_or_empty(call, "users") == "true",
+                          parameter_or_empty(call, "replace") == "true"};
   if (const auto mistake = mistake_in(order, call)) return done(mistake->reply());
-  if (auto unknown = unknown_store(s, order.store)) return done(std::move(*unknown));
+  if (auto unknown = reply_if_unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
     if (const auto refused = problem_if_token_required(s, call)) return done(refused->reply());
     if (!may_read_all_keys(s, call))
@@ -176,7 +176,7 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
   const auto newest = std::ranges::find(backups, "", &backup::Summary::manifest_damage);
   const RetainedBackup judge = newest != backups.end() ? newest->retained() : RetainedBackup();
   for (const backup::Summary& one : backups) {
-    const std::optional<BackupHold> hold = hold_on(one.retained(), judge, sources);
+    const std::optional<BackupHold> hold = retention_hold_for(one.retained(), judge, sources);
     list.push_back({{"id", one.id},
                     {"at_ms", one.wall_ms},
                     {"bytes", one.bytes},

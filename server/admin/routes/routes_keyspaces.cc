@@ -234,7 +234,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict(why, "max_bytes"));
     // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
-    if (const Result<DirectoryChange> change = s_.node->preview(request_)) {
+    if (const Result<DirectoryChange> change = s_.node->plan_request_without_applying(request_)) {
       for (const auto& [id, record] : change->keyspaces) {
         for (const PrefixRule& rule : record.value_or(KeyspaceRecord()).rules) search(rule, searches);
       }
@@ -358,7 +358,7 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord named;
   read_keyspace_settings(body, named);
-  if (const auto mistake = mistake_in_lists(named)) return done(mistake->reply());
+  if (const auto mistake = mistake_in_prefixes_or_zones(named)) return done(mistake->reply());
   if (body.contains("feed")) {
     json rest = body;
     rest.erase("feed");
@@ -402,8 +402,9 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
   // No backup is taken for a deletion that would be refused anyway.
   bool needs_backup() {
     id_ = s_.node->directory().keyspace_named(record_.name);
-    const auto change = s_.node->preview({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});
-    if (id_ && change) return s_.backups->flush_guard().guards(*id_);
+    const auto change =
+        s_.node->plan_request_without_applying({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});
+    if (id_ && change) return s_.backups->flush_guard().requires_backup_of(*id_);
     is_given_up_ = true;
     answer(id_ ? conflict(change.error().message, "name") : no_keyspace("name").reply());
     return false;

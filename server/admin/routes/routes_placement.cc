@@ -35,7 +35,7 @@ std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, co
 }
 
 // Finds what is wrong with a request whatever the state of the cluster is.
-std::optional<Problem> mistake_in_order(const Request& request) {
+std::optional<Problem> mistake_in_placement_request(const Request& request) {
   const auto mistake = [](const char* field, std::string detail) {
     return Problem{.status = 400, .detail = std::move(detail), .field = field};
   };
@@ -62,7 +62,7 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .from = {call->number("from").value_or(0)},
                           .slot = call->number("slot").value_or(0),
                           .text = call->text("key") != nullptr ? *call->text("key") : ""};
-    if (const auto mistake = mistake_in_order(request)) return done(mistake->reply());
+    if (const auto mistake = mistake_in_placement_request(request)) return done(mistake->reply());
     if (const auto refused = refuse_leaderless_transfer(s.node->directory(), request)) return done(refused->reply());
     request_as_job(s, request, is_dry_run(*call), done);
   };

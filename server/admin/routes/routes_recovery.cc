@@ -18,7 +18,7 @@ namespace {
 using nlohmann::json;
 
 // Takes a list of numbers and names with commas.
-std::expected<std::set<NodeId>, Problem> lost_nodes(const Directory& directory, std::string_view text) {
+std::expected<std::set<NodeId>, Problem> parse_lost_node_list(const Directory& directory, std::string_view text) {
   const Problem malformed{.status = 400,
                           .detail = "give the ids or names of nodes, as in 2,3",
                           .hint = "/v1/nodes lists them.",
@@ -50,7 +50,7 @@ json loss_json(const NodeAdmin& node, const RangeLoss& loss) {
 }
 
 // Builds the error for a recovery request when no range has lost its majority.
-Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
+Problem recovery_not_needed_problem(const NodeAdmin& node, const std::set<NodeId>& lost) {
   std::vector<uint64_t> staying;
   for (const NodeId id : lost) {
     const auto record = node.directory().nodes().find(id);
@@ -69,7 +69,7 @@ Problem needless_recovery(const NodeAdmin& node, const std::set<NodeId>& lost) {
 }
 
 AdminReply recover(NodeAdmin& node, const RouteCall& call) {
-  const auto named = lost_nodes(node.directory(), *call.text("lost"));
+  const auto named = parse_lost_node_list(node.directory(), *call.text("lost"));
   if (!named) return named.error().reply();
   const std::set<NodeId>& lost = *named;
   const auto losses = node.losses(lost);
@@ -77,7 +77,7 @@ AdminReply recover(NodeAdmin& node, const RouteCall& call) {
     const unsigned status = losses.error().code == ErrorCode::kNotFound ? 404 : 409;
     return Problem{.status = status, .detail = losses.error().message, .hint = "Nothing was changed."}.reply();
   }
-  if (losses->ranges.empty()) return needless_recovery(node, lost).reply();
+  if (losses->ranges.empty()) return recovery_not_needed_problem(node, lost).reply();
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";
   if (const Result<void> done = applies ? node.give_up(lost) : Result<void>(); !done)
     return Problem{.status = 500, .detail = to_string(done.error()), .hint = "Nothing was changed."}.reply();

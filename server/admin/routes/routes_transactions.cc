@@ -12,7 +12,7 @@ using nlohmann::json;
 using HotLock = TransactionFacts::HotLock;
 
 // Sums the lock waits of each key over all nodes. Several nodes report the same key if its range has changed leaders.
-std::vector<HotLock> hottest_of_all(const std::vector<TransactionFacts>& nodes) {
+std::vector<HotLock> hottest_locks_across_nodes(const std::vector<TransactionFacts>& nodes) {
   std::map<std::pair<std::string, std::string>, uint64_t> waits;
   for (const TransactionFacts& facts : nodes) {
     for (const HotLock& lock : facts.hot_locks) waits[{lock.keyspace, lock.key}] += lock.waits;
@@ -29,7 +29,7 @@ json hot_locks_json(const std::vector<HotLock>& locks) {
   json list = json::array();
   for (const HotLock& lock : locks) {
     list.push_back({{"keyspace", lock.keyspace}, {"waits", lock.waits}});
-    put_bytes_as(list.back(), "key", lock.key);
+    set_json_text_or_escaped(list.back(), "key", lock.key);
   }
   return list;
 }
@@ -59,7 +59,7 @@ json transactions_json(bool with_keys, const std::vector<TransactionFacts>& node
           {"intents", sum(&TransactionFacts::intents)},
           {"decisions", sum(&TransactionFacts::decisions)},
           {"oldest_intent_ms", oldest_ms},
-          {"hot_locks", with_keys ? hot_locks_json(hottest_of_all(nodes)) : json(nullptr)}};
+          {"hot_locks", with_keys ? hot_locks_json(hottest_locks_across_nodes(nodes)) : json(nullptr)}};
 }
 
 json cluster_transactions_json(const AdminSources& s, bool with_keys) {

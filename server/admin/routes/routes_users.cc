@@ -90,8 +90,8 @@ json user_json(const acl::User& user) {
                  {"requirepass", user.node_passwords},
                  {"passwords", user.password_hashes.size()},
                  {"tokens", user.tokens.size()}};
-  put_bytes_as(object, "name", user.name);
-  put_bytes_as(object, "rules", acl::joined(rules));
+  set_json_text_or_escaped(object, "name", user.name);
+  set_json_text_or_escaped(object, "rules", acl::joined(rules));
   return object;
 }
 
@@ -268,9 +268,9 @@ void list_denials(const AdminSources& s, const CallPointer&, const AdminDone& do
           {"node", d.node}, {"count", d.count}, {"age_ms", d.age_ms}, {"reason", d.reason}, {"context", d.context}});
       // Hide unknown user names, which may be passwords typed into the wrong field.
       const bool known = d.reason != "auth" || s.node->users().table()->find(d.user) != nullptr;
-      put_bytes_as(entry, "user", known ? d.user : "(unknown)");
-      put_bytes_as(entry, "object", d.object);
-      put_bytes_as(entry, "client", d.client);
+      set_json_text_or_escaped(entry, "user", known ? d.user : "(unknown)");
+      set_json_text_or_escaped(entry, "object", d.object);
+      set_json_text_or_escaped(entry, "client", d.client);
     }
     for (const NodeId node : found.unreachable) unreachable.push_back(node.value);
     done(json_reply({{"entries", std::move(entries)}, {"unreachable", std::move(unreachable)}}));

@@ -21,17 +21,17 @@ constexpr Duration kBackupTaskLease = 500 * kMillisecond;
 constexpr Duration kLostAfter = 3 * kSecond;  // Must exceed the sum of both leases.
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 
-Error needs_higher_level(std::string_view feature, uint32_t level) {
+Error cluster_level_too_low_error(std::string_view feature, uint32_t level) {
   return {ErrorCode::kUnsupported, level_too_low(feature, level)};
 }
 
 CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
   const BackupJob& job = backup_task.job;
   using Kind = BackupOrder::Kind;
-  Result<CatalogEdit> edit = job.order.kind == Kind::kCreate   ? create_step(backup_task, uploader)
-                             : job.order.kind == Kind::kVerify ? verify_step(backup_task)
-                             : job.order.kind == Kind::kDelete ? delete_step(backup_task)
-                                                               : restore_step(backup_task);
+  Result<CatalogEdit> edit = job.order.kind == Kind::kCreate   ? run_backup_creation_step(backup_task, uploader)
+                             : job.order.kind == Kind::kVerify ? run_backup_verification_step(backup_task)
+                             : job.order.kind == Kind::kDelete ? run_backup_deletion_step(backup_task)
+                                                               : run_restore_step(backup_task);
   if (edit) return std::move(*edit);
   Error error = job.is_shared() ? with_context(edit.error(), fmt::format("node {}", self.value)) : edit.error();
   if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
@@ -73,8 +73,9 @@ BackgroundPool& BackupService::threads() {
   return *threads_;
 }
 
-void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done) {
-  if (node_.admin.level() < kCutsLevel) return done(needs_higher_level("a backup", kCutsLevel));
+void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatalog&)> edit,
+                                          std::function<void(Result<void>)> done) {
+  if (node_.admin.level() < kCutsLevel) return done(cluster_level_too_low_error("a backup", kCutsLevel));
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -91,24 +92,26 @@ void BackupService::change(std::function<Result<void>(BackupCatalog&)> edit, std
 void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
-  if (order.replace && node_.admin.level() < kUndoLevel) return done(needs_higher_level("--replace", kUndoLevel));
+  if (order.replace && node_.admin.level() < kUndoLevel)
+    return done(cluster_level_too_low_error("--replace", kUndoLevel));
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
   const auto edit = [this, order, serial](BackupCatalog& catalog) {
     *serial = catalog.last_serial + 1;
-    return catalog.begin(order, node_.clock.wall_ms());
+    return catalog.start_job(order, node_.clock.wall_ms());
   };
-  change(edit, [serial, done = std::move(done)](Result<void> begun) { begun ? done(*serial) : done(begun.error()); });
+  commit_catalog_change(
+      edit, [serial, done = std::move(done)](Result<void> begun) { begun ? done(*serial) : done(begun.error()); });
 }
 
 void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
                                  std::function<void(Result<void>)> done) {
   if (schedule.before_flush && node_.admin.level() < kUndoLevel)
-    return done(needs_higher_level("--before-flush", kUndoLevel));
+    return done(cluster_level_too_low_error("--before-flush", kUndoLevel));
   const auto edit = [this, store, schedule](BackupCatalog& catalog) {
     return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
   };
-  change(edit, std::move(done));
+  commit_catalog_change(edit, std::move(done));
 }
 
 void BackupService::list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done) {
@@ -119,7 +122,7 @@ void BackupService::list(const std::string& store, std::function<void(Result<std
     return Error{ErrorCode::kUnavailable, "the store does not answer in time"};
   };
   using Listed = Result<std::vector<Summary>>;
-  const Listed if_empty = catalog_.has_backups_in(named->name, named->place) ? Listed(vanished_store(named->name))
+  const Listed if_empty = catalog_.has_backups_in(named->name, named->place) ? Listed(vanished_store_error(named->name))
                                                                              : Listed(std::vector<Summary>());
   threads().submit(JobPriority::kHigh,
                    [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
@@ -200,9 +203,9 @@ void BackupService::coordinate_job() {
       const std::string* store = catalog.most_overdue_store(now_ms);
       if (store == nullptr) return Result<void>();
       const bool skips_census = node_.admin.level() >= kKeptBackupsLevel && catalog.may_skip_census(*store, now_ms);
-      return catalog.begin({.store = *store, .skips_census = skips_census}, now_ms);
+      return catalog.start_job({.store = *store, .skips_census = skips_census}, now_ms);
     };
-    return change(edit, [this](const Result<void>&) { writing_ = false; });
+    return commit_catalog_change(edit, [this](const Result<void>&) { writing_ = false; });
   }
   std::map<NodeId, Instant> silent;
   const std::vector<PeerView> peers = node_.admin.peers();
@@ -281,7 +284,7 @@ void BackupService::commit_job_edit(const BackupJob& at, std::optional<size_t> s
     if (catalog.job_still_awaits_step(at, share)) edit(catalog);
     return Result<void>();
   };
-  change(checked, [this, written = std::move(written)](const Result<void>& done) {
+  commit_catalog_change(checked, [this, written = std::move(written)](const Result<void>& done) {
     writing_ = false;
     if (!done) return;
     written();

@@ -40,7 +40,7 @@ class BackupService final : public SaveCommands {
 
  private:
   BackgroundPool& threads();
-  void change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
+  void commit_catalog_change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
   void reload_catalog();
   void poll_job();
   void coordinate_job();

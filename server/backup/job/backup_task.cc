@@ -23,7 +23,7 @@ CatalogEdit RestoreProgress::edit() const {
   };
 }
 
-Error vanished_store(const std::string& name) {
+Error vanished_store_error(const std::string& name) {
   return {
       ErrorCode::kIoError,
       fmt::format("the store {} had backups, and its place is empty now. Is its share mounted? To begin a new store "
@@ -37,7 +37,8 @@ Result<Store> BackupTask::open_store(bool writes) const {
   Result<Store> store = Store::open(
       named, settings, writes ? cluster : "", node.clock, [this] { return go_on(); },
       may_begin ? Store::IfEmpty::kBegin : Store::IfEmpty::kFail);
-  if (!store && store.error().code == ErrorCode::kNotFound && store_has_backups) return vanished_store(named.name);
+  if (!store && store.error().code == ErrorCode::kNotFound && store_has_backups)
+    return vanished_store_error(named.name);
   return store;
 }
 

@@ -54,7 +54,7 @@ class RestoreProgress {
 };
 
 // The error for a store that had backups of this cluster, and whose directory or bucket is empty now.
-Error vanished_store(const std::string& name);
+Error vanished_store_error(const std::string& name);
 
 // One step of a job on a worker thread, and all that this thread shares with the range loop. The loop makes and
 // destroys the task, renews its lease, and may cancel it.
@@ -128,10 +128,10 @@ inline CatalogEdit end_of_share(const BackupTask& backup_task) {
 // These steps of a job block their thread. If a node's part of the work fails with kUnavailable, other nodes take it
 // over. Any other error ends the job.
 class BackupUploader;
-Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader);
-Result<CatalogEdit> delete_step(BackupTask& backup_task);
-Result<CatalogEdit> verify_step(BackupTask& backup_task);
-Result<CatalogEdit> restore_step(BackupTask& backup_task);
+Result<CatalogEdit> run_backup_creation_step(BackupTask& backup_task, BackupUploader& uploader);
+Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task);
+Result<CatalogEdit> run_backup_verification_step(BackupTask& backup_task);
+Result<CatalogEdit> run_restore_step(BackupTask& backup_task);
 
 inline std::string scratch_dir(const std::string& data_dir) { return data_dir + "/backup-scratch"; }
 

@@ -24,8 +24,8 @@ Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
     CAIRN_TRY_VOID(transfer::flatten_reply(reply));
   }
   if (next_.bytes >= kOwnBatchBytes) {
-    CAIRN_TRY_VOID(finish());
-    start(std::exchange(next_, {}));
+    CAIRN_TRY_VOID(await_batch_with_retries());
+    start_batch(std::exchange(next_, {}));
   }
   next_.bytes += request.bytes.size();
   next_.requests.push_back(std::move(request));
@@ -33,12 +33,12 @@ Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
 }
 
 Result<void> RestoreClient::wait() {
-  CAIRN_TRY_VOID(finish());
-  start(std::exchange(next_, {}));
-  return finish();
+  CAIRN_TRY_VOID(await_batch_with_retries());
+  start_batch(std::exchange(next_, {}));
+  return await_batch_with_retries();
 }
 
-void RestoreClient::start(Batch batch) {
+void RestoreClient::start_batch(Batch batch) {
   running_ = std::move(batch);
   if (running_.requests.empty()) return;
   LocalSession::RestoreBatch input{.commands = {}, .writes = writes_};
@@ -60,7 +60,7 @@ void RestoreClient::start(Batch batch) {
   });
 }
 
-Result<void> RestoreClient::finish() {
+Result<void> RestoreClient::await_batch_with_retries() {
   Duration waited = 0;
   for (uint64_t pause_ms = kFirstRepeatPauseMs; !running_.requests.empty();
        pause_ms = std::min(2 * pause_ms, kRepeatPauseMsMax)) {
@@ -85,7 +85,7 @@ Result<void> RestoreClient::finish() {
     CAIRN_TRY_VOID(
         sleep_unless_cancelled(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
     waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
-    start(std::move(again));
+    start_batch(std::move(again));
   }
   return {};
 }

@@ -26,8 +26,8 @@ class RestoreClient final : public transfer::Target {
     std::vector<transfer::Request> requests;
     size_t bytes = 0;
   };
-  void start(Batch batch);
-  Result<void> finish();
+  void start_batch(Batch batch);
+  Result<void> await_batch_with_retries();
 
   const BackupTask& backup_task_;
   const Duration patience_;

@@ -49,7 +49,7 @@ constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether
 
 // Explains why an object of the backup `id` is missing. If the store lists other backups but not this one, it was
 // deleted, and waiting would not help.
-Error why_not_found(const Store& store, const std::string& id, Error not_found) {
+Error explain_missing_backup_object(const Store& store, const std::string& id, Error not_found) {
   const Result<Listing> backups = store.objects().list("backups");
   if (!backups || backups->empty() || backups->contains(id)) return not_found;
   return restore_refusal(
@@ -92,7 +92,8 @@ class Restoration {
     return outlast_outage(backup_task_, [&]() -> Result<std::string> {
       Result<std::string> chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
-      if (!store_.get("backups/" + manifest_.id)) return why_not_found(store_, manifest_.id, chunk.error());
+      if (!store_.get("backups/" + manifest_.id))
+        return explain_missing_backup_object(store_, manifest_.id, chunk.error());
       // The store is reachable, but may have just recovered. Try once more before declaring the chunk missing.
       chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
@@ -266,7 +267,7 @@ class Restoration {
 
   Result<void> check_grant(const Request& request) const {
     const auto change = backup_task_.on_loop<DirectoryChange>(
-        [request](const NodeParts& node, auto done) { done(node.admin.preview(request)); });
+        [request](const NodeParts& node, auto done) { done(node.admin.plan_request_without_applying(request)); });
     return change ? Result<void>() : change.error();
   }
 
@@ -289,7 +290,7 @@ class Restoration {
       return restore_refusal(
           "{}", level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
     }
-    CAIRN_TRY_VOID(manifest_.check_present(store_));
+    CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
     for (const auto& [id, name] : names_) {
       // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
@@ -334,7 +335,7 @@ class Restoration {
     return CatalogEdit([parts, id = manifest_.id](BackupCatalog& catalog) {
       if (!catalog.job) return;
       catalog.job->order.backup = id;
-      catalog.job->open(0, parts);
+      catalog.job->start_measuring_parts(0, parts);
     });
   }
 
@@ -542,7 +543,7 @@ class Restoration {
       CAIRN_TRY_VOID(delete_keys_with_prefix(client_, database, prefix));
     }
     return CatalogEdit([](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->end_emptying();
+      if (catalog.job) catalog.job->restart_after_keyspaces_emptied();
     });
   }
 
@@ -765,12 +766,12 @@ class Restoration {
 
 }  // namespace
 
-Result<CatalogEdit> restore_step(BackupTask& backup_task) {
+Result<CatalogEdit> run_restore_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, outlast_outage(backup_task, [&] { return backup_task.open_store(false); }));
   const auto find_manifest = [&, &id = backup_task.job.order.backup]() -> Result<Manifest> {
     Result<Manifest> found = Manifest::find(store, id);
     if (found || found.error().code != ErrorCode::kNotFound || !backup_task.job.restored.admitted) return found;
-    return why_not_found(store, id, found.error());
+    return explain_missing_backup_object(store, id, found.error());
   };
   CAIRN_TRY(const Manifest manifest, outlast_outage(backup_task, find_manifest));
   return Restoration(backup_task, store, manifest).step();

@@ -57,8 +57,8 @@ Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& 
   CAIRN_TRY(const std::optional<Manifest> previous, previous_backup(store, manifest.id));
   if (!previous) return {};
   CAIRN_TRY(const uint64_t lost, keys_lost_since(backup_task, *previous, manifest.keys()));
-  manifest.notes.losses = losses_after({.id = previous->id, .wall_ms = previous->cut.wall_ms, .notes = previous->notes},
-                                       lost, manifest.cut.wall_ms);
+  manifest.notes.losses = updated_mass_deletion_holds(
+      {.id = previous->id, .wall_ms = previous->cut.wall_ms, .notes = previous->notes}, lost, manifest.cut.wall_ms);
   return {};
 }
 

@@ -25,8 +25,8 @@ std::string partial_manifest_name(const BackupJob& job, size_t share) {
 
 // Records the store's newest backup in the catalog. One that `latest` skips (`is_skipped`) must not postpone the
 // schedule or hide an overdue backup, so its time counts only if the store has no other.
-CatalogEdit with_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
-                               bool is_skipped) {
+CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
+                                         bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
     if (!is_skipped || catalog.stores[name].good_ms == 0) catalog.stores[name].good_ms = good_ms;
@@ -49,12 +49,13 @@ Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& 
   for (const CutPart& part : cut->parts)
     parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
   return CatalogEdit([id = cut->id, parts](BackupCatalog& catalog) {
-    if (catalog.job) catalog.job->open(id, parts);
+    if (catalog.job) catalog.job->start_measuring_parts(id, parts);
   });
 }
 
 // Retries, because the memtable flush for the snapshot may be queued behind other flushes.
-Result<ConsistentCutCoordinator::Image> open_image(const BackupTask& backup_task, uint64_t cut, const CutPart& part) {
+Result<ConsistentCutCoordinator::Image> open_range_snapshot_image(const BackupTask& backup_task, uint64_t cut,
+                                                                  const CutPart& part) {
   constexpr int kTries = 12;
   for (int tries = 1;; ++tries) {
     Result<ConsistentCutCoordinator::Image> image = backup_task.on_loop<ConsistentCutCoordinator::Image>(
@@ -79,8 +80,9 @@ Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& up
 }
 
 // Without `sends` it only counts the bytes that the store lacks.
-Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task, const Store& store,
-                                                        const Manifest& begun, BackupUploader& uploader, bool sends) {
+Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& backup_task, const Store& store,
+                                                                  const Manifest& begun, BackupUploader& uploader,
+                                                                  bool sends) {
   const Cut& cut = begun.cut;
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
@@ -106,7 +108,7 @@ Result<std::vector<SavedRange>> process_assigned_ranges(BackupTask& backup_task,
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
-    CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_image(backup_task, cut.id, part));
+    CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_range_snapshot_image(backup_task, cut.id, part));
     // Count the keys first, to use time that the upload rate limit would otherwise spend waiting.
     std::optional<SavedCensus> counted;
     if (sends && !begun.notes.skipped_census && part.range.id != kSystemRange) {
@@ -133,7 +135,7 @@ Result<CatalogEdit> run_node_share_of_backup(BackupTask& backup_task, BackupUplo
   if (!own) return unshared(own.error());
   const bool sends = backup_task.job.stage == Stage::kCopy;
   uploader.forget_deleted_files();
-  CAIRN_TRY(own->ranges, process_assigned_ranges(backup_task, *store, *own, uploader, sends));
+  CAIRN_TRY(own->ranges, upload_or_measure_assigned_ranges(backup_task, *store, *own, uploader, sends));
   if (sends) CAIRN_TRY_VOID(own->write(*store, partial_manifest_name(backup_task.job, backup_task.share)));
   return end_of_share(backup_task);
 }
@@ -158,7 +160,7 @@ Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& stor
     CAIRN_TRY(Manifest sent, Manifest::read(store, partial_manifest_name(job, share)));
     std::ranges::move(sent.ranges, std::back_inserter(manifest.ranges));
   }
-  CAIRN_TRY_VOID(manifest.check_present(store));
+  CAIRN_TRY_VOID(manifest.check_chunks_present(store));
   CAIRN_TRY_VOID(record_key_count_drops(backup_task, store, manifest));
   CAIRN_TRY_VOID(manifest.write(store, "backups/" + manifest.id));
   return manifest;
@@ -188,12 +190,12 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
     known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
     end(catalog);
   };
-  return with_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
+  return edit_recording_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
 }
 
 }  // namespace
 
-Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploader) {
+Result<CatalogEdit> run_backup_creation_step(BackupTask& backup_task, BackupUploader& uploader) {
   if (backup_task.job.is_shared()) return run_node_share_of_backup(backup_task, uploader);
   if (backup_task.job.attempt - backup_task.job.replacement.earlier_attempts > BackupJob::kAttemptsMax)
     return Error{ErrorCode::kUnavailable, backup_task.job.trouble};
@@ -203,7 +205,7 @@ Result<CatalogEdit> create_step(BackupTask& backup_task, BackupUploader& uploade
                                                 : finish_backup(backup_task, store);
 }
 
-Result<CatalogEdit> delete_step(BackupTask& backup_task) {
+Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task) {
   const std::string& id = backup_task.job.order.backup;
   if (backup_task.job.stage == Stage::kOpen) {
     CAIRN_TRY(const Store store, backup_task.open_store(false));
@@ -220,10 +222,10 @@ Result<CatalogEdit> delete_step(BackupTask& backup_task) {
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
   const auto rank = [](const Summary& one) { return std::pair(one.wall_ms != 0 && !one.is_skipped(), one.wall_ms); };
   const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, rank);
-  return with_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
+  return edit_recording_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
 }
 
-Result<CatalogEdit> verify_step(BackupTask& backup_task) {
+Result<CatalogEdit> run_backup_verification_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, backup_task.open_store(false));
   CAIRN_TRY(const Manifest manifest, Manifest::find(store, backup_task.job.order.backup));
   const auto scratch = backup_task.job.order.deep ? std::optional(scratch_dir(backup_task.data_dir)) : std::nullopt;

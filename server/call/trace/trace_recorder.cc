@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-TraceRecorder::Trace& TraceRecorder::open(TraceId trace) {
+TraceRecorder::Trace& TraceRecorder::find_or_add_trace(TraceId trace) {
   CAIRN_ASSERT(trace != 0);
   if (traces_.size() >= kTracesMax && !traces_.contains(trace)) {
     const auto idle_since = [](const auto& entry) { return entry.second.own ? kNever : entry.second.steps.back().at; };
@@ -22,7 +22,7 @@ void TraceRecorder::begin(TraceId trace) {
 }
 
 void TraceRecorder::add(TraceId trace, RangeId range, const consensus::ProtocolEvent& event, MessageId message) {
-  Trace& known = open(trace);
+  Trace& known = find_or_add_trace(trace);
   if (known.steps.size() >= kStepsMax && event.kind != TraceStepKind::kAnswered) {
     ++known.dropped;
     return;
@@ -31,7 +31,7 @@ void TraceRecorder::add(TraceId trace, RangeId range, const consensus::ProtocolE
   known.ranges.insert(range);
 }
 
-void TraceRecorder::drop_step(TraceId trace) {
+void TraceRecorder::count_dropped_step(TraceId trace) {
   if (const auto known = traces_.find(trace); known != traces_.end()) ++known->second.dropped;
 }
 
@@ -51,7 +51,7 @@ void TraceRecorder::add_arrival(TraceId trace, RangeId range, NodeId from, const
 }
 
 void TraceRecorder::add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request) {
-  const std::vector<Step>& steps = open(trace).steps;
+  const std::vector<Step>& steps = find_or_add_trace(trace).steps;
   const auto arrival = std::ranges::find_if(steps, [&](const Step& step) {
     return step.event.kind == TraceStepKind::kArrived && step.event.node == to &&
            step.message == message_id(TracedMessage::kCommand, request);

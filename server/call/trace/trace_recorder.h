@@ -56,7 +56,7 @@ class TraceRecorder {
   void add_arrival(TraceId trace, RangeId range, NodeId from, const char* what, MessageId message);
   // Notes the answer to the forwarded command `request` of `to`, under the range at which that command has arrived.
   void add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request);
-  void drop_step(TraceId trace);  // Counts a step that cannot be noted, if the trace is known here.
+  void count_dropped_step(TraceId trace);  // Counts a step that cannot be noted, if the trace is known here.
   // Adds an event of a range, such as an election, to each trace that has a step in this range.
   void add_range_event(RangeId range, const consensus::ProtocolEvent& event);
 
@@ -66,7 +66,7 @@ class TraceRecorder {
   void tick();
 
  private:
-  Trace& open(TraceId trace);
+  Trace& find_or_add_trace(TraceId trace);
 
   const Clock& clock_;
   std::map<TraceId, Trace> traces_;  // Each has at least one step.

@@ -47,7 +47,7 @@ void TracedEntries::track_entry(Followed entry) {
   if (followed_.size() >= kEntriesMax) {
     const auto spare =
         std::ranges::find_if(followed_, [](const Followed& one) { return one.applied || one.finished(); });
-    if (spare == followed_.end()) return recorder_.drop_step(entry.trace);
+    if (spare == followed_.end()) return recorder_.count_dropped_step(entry.trace);
     followed_.erase(spare);
   }
   followed_.push_back(std::move(entry));
@@ -70,7 +70,7 @@ void TracedEntries::record_step(const Followed& entry, TraceStepKind kind) {
                 {.kind = kind, .term = shown ? entry.term : Term(), .index = shown ? entry.index : LogIndex()});
 }
 
-void TracedEntries::proposed(RangeId range, uint64_t leadership, Term term, LogIndex index) {
+void TracedEntries::on_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index) {
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value != 0) continue;
     entry.superseded = entry.leadership != leadership;  // That batch has ended with its leadership.
@@ -82,7 +82,7 @@ void TracedEntries::proposed(RangeId range, uint64_t leadership, Term term, LogI
   }
 }
 
-void TracedEntries::written(RangeId range, const consensus::Entry& entry, WriteSeq write) {
+void TracedEntries::on_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write) {
   for (Followed& known : followed_) {
     if (known.range != range || known.index != entry.index || known.term != entry.term) continue;
     if (known.write.value == 0) known.write = write;
@@ -90,14 +90,14 @@ void TracedEntries::written(RangeId range, const consensus::Entry& entry, WriteS
   }
 }
 
-void TracedEntries::durable(RangeId range, WriteSeq reached) {
+void TracedEntries::on_log_durable(RangeId range, WriteSeq reached) {
   for (Followed& entry : followed_) {
     if (entry.range == range && entry.write.value != 0 && entry.write <= reached && !std::exchange(entry.on_disk, true))
       record_step(entry, TraceStepKind::kOnDisk);
   }
 }
 
-void TracedEntries::committed(RangeId range, std::span<const consensus::Entry> entries) {
+void TracedEntries::on_entries_committed(RangeId range, std::span<const consensus::Entry> entries) {
   for (Followed& known : followed_) {
     if (known.range != range || known.private_log || known.committed || known.superseded) continue;
     const auto entry = std::ranges::find(entries, known.index, &consensus::Entry::index);
@@ -143,7 +143,7 @@ bool TracedEntries::record_exchange_once(Followed& entry, NodeId peer, Exchange 
          entry.exchanged.emplace(peer, exchange).second;
 }
 
-uint64_t TracedEntries::id_of(const TracedEntry& entry, Exchange exchange) {
+uint64_t TracedEntries::message_id_of(const TracedEntry& entry, Exchange exchange) {
   return message_id(kExchangeFacts.at(static_cast<size_t>(exchange)).message, entry.index.value, entry.range);
 }
 
@@ -156,20 +156,20 @@ std::vector<TracedEntry> TracedEntries::record_outgoing_message(RangeId range, N
       if (exchange == Exchange::kEntry) carried.push_back(entry);
       if (!record_exchange_once(entry, to, exchange)) continue;
       const TraceStepKind kind = kExchangeFacts.at(static_cast<size_t>(exchange)).sending;
-      recorder_.add(entry.trace, range, {kind, to, entry.term, entry.index}, id_of(entry, exchange));
+      recorder_.add(entry.trace, range, {kind, to, entry.term, entry.index}, message_id_of(entry, exchange));
     }
   }
   return carried;
 }
 
-void TracedEntries::received(RangeId range, NodeId from, const consensus::Message& message) {
+void TracedEntries::record_incoming_message(RangeId range, NodeId from, const consensus::Message& message) {
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value == 0) continue;
     for (const Exchange exchange : exchanges_in(message, entry)) {
       if (!record_exchange_once(entry, from, exchange)) continue;
       const char* noun = kExchangeFacts.at(static_cast<size_t>(exchange)).noun;
       recorder_.add(entry.trace, range, {TraceStepKind::kArrived, from, entry.term, entry.index, noun},
-                    id_of(entry, exchange));
+                    message_id_of(entry, exchange));
     }
   }
 }

@@ -33,7 +33,7 @@ class TracedEntries {
 
   explicit TracedEntries(TraceRecorder& recorder) : recorder_(recorder) {}
 
-  // The functions from proposed() on have nothing to do unless this is true, and their callers ask first.
+  // The functions from on_entry_proposed() on have nothing to do unless this is true, and their callers ask first.
   bool any() const { return !followed_.empty(); }
   bool is_under_way(TraceId trace) const;  // Whether further steps of the trace are expected on this node.
   void forget_finished();
@@ -43,14 +43,14 @@ class TracedEntries {
   void trace_next_proposal(TraceId trace, RangeId range, uint64_t leadership, bool private_log);
   void on_entry_announced(const TracedEntry& entry);  // The leader says that this entry comes next.
 
-  void proposed(RangeId range, uint64_t leadership, Term term, LogIndex index);
-  void written(RangeId range, const consensus::Entry& entry, WriteSeq write);
-  void durable(RangeId range, WriteSeq reached);
-  void committed(RangeId range, std::span<const consensus::Entry> entries);
+  void on_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index);
+  void on_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write);
+  void on_log_durable(RangeId range, WriteSeq reached);
+  void on_entries_committed(RangeId range, std::span<const consensus::Entry> entries);
   void applied(RangeId range, LogIndex index);
   // Returns the traced entries in the message. They must be announced to `to` ahead of it.
   std::vector<TracedEntry> record_outgoing_message(RangeId range, NodeId to, const consensus::Message& message);
-  void received(RangeId range, NodeId from, const consensus::Message& message);
+  void record_incoming_message(RangeId range, NodeId from, const consensus::Message& message);
 
  private:
   // What passes between a leader and a follower about an entry.
@@ -68,7 +68,7 @@ class TracedEntries {
 
   static std::vector<Exchange> exchanges_in(const consensus::Message& message, const TracedEntry& entry);
   static bool record_exchange_once(Followed& entry, NodeId peer, Exchange exchange);
-  static uint64_t id_of(const TracedEntry& entry, Exchange exchange);
+  static uint64_t message_id_of(const TracedEntry& entry, Exchange exchange);
   void track_entry(Followed entry);
   void record_step(const Followed& entry, consensus::ProtocolEvent::Kind kind);
 

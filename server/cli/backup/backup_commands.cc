@@ -23,7 +23,7 @@ std::string moment_cell(const json& ms) {
   return ms.is_null() || ms == 0 ? "-" : seconds_cell(ms.get<uint64_t>() / 1000);
 }
 
-std::string hold_cell(const json& backup) {
+std::string retention_hold_cell(const json& backup) {
   if (backup.value("kept_until_ms", json()).is_null()) return "-";
   const json& before = backup.at("before");
   const std::string why = before.is_null() ? "for a restore" : "before " + before.get<std::string>();
@@ -38,7 +38,7 @@ JsonView backups_view() {
                      {"RANGES", "/ranges"},
                      {"KEYSPACES", "/keyspaces"},
                      {"NOT OF ONE MOMENT", "/convergent"},
-                     {"KEPT", "", hold_cell},
+                     {"KEPT", "", retention_hold_cell},
                      {"DAMAGE", "/damage"}},
                     "no backups");
 }
@@ -141,7 +141,7 @@ Result<void> run_backup_delete(const OperatorCall& call) {
 }
 
 // Older nodes do not report that a backup was skipped. For them, it is inferred from what has followed the backup.
-bool is_skipped(const json& backup) {
+bool is_skipped_when_choosing_latest(const json& backup) {
   const json before = backup.value("before", json()), keys = backup.value("keys", json());
   const RetentionNotes notes{.before = before.is_string() ? before.get<std::string>() : ""};
   return backup.value("skipped_by_latest", is_skipped_by_latest(notes, keys.is_number() ? keys.get<uint64_t>() : 1));
@@ -162,7 +162,7 @@ Result<json> chosen_backup(const OperatorCall& call) {
     if (one.at("id") == id) return one;
     const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is corrupt.
     if (id != "latest" || (call.input.has("--at") && (at_ms == 0 || at_ms > *until_ms))) continue;
-    if (!is_skipped(one)) return one;
+    if (!is_skipped_when_choosing_latest(one)) return one;
     if (skipped.empty()) skipped = one.at("id").get<std::string>();
   }
   if (!skipped.empty()) return Error{ErrorCode::kNotFound, backup::only_skipped_backups_text(skipped)};

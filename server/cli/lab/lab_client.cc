@@ -88,7 +88,8 @@ Result<void> post_lab_action(const OperatorCall& call, const std::string& path) 
   return {};
 }
 
-Result<void> ask_lab(const std::vector<CliArgument>& arguments, const CliInput& input, const OperatorRun& run) {
+Result<void> run_lab_subcommand(const std::vector<CliArgument>& arguments, const CliInput& input,
+                                const OperatorRun& run) {
   CAIRN_TRY_VOID(check_numbers(arguments, input));
   OperatorCall call{input, {}};
   const uint64_t port = input.has("--port") ? call.number("--port") : kDemoPort;
@@ -113,8 +114,8 @@ CliCommand lab_command(std::string_view name, std::string_view summary, std::vec
           .summary = summary,
           .arguments = arguments,
           .run = [arguments, run = std::move(run)](const CliInput& input) {
-            const Result<void> done = ask_lab(arguments, input, run);
-            return done ? kExitClean : exit_code_of(done.error());
+            const Result<void> done = run_lab_subcommand(arguments, input, run);
+            return done ? kExitClean : print_error_for_exit_code(done.error());
           }};
 }
 

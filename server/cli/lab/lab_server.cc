@@ -52,7 +52,7 @@ Route lab_module_route() {
           }};
 }
 
-void add_lab_files(RouteTable& table) {
+void add_lab_static_file_routes(RouteTable& table) {
   constexpr std::string_view kScript = kLabScript, kStyle = "text/css; charset=utf-8";
   table.push_back(file_route("/", "getLab", "text/html; charset=utf-8", "cli/lab/page/lab.html"));
   table.push_back(file_route("/lab.css", "getLabStyle", kStyle, "cli/lab/page/lab.css"));
@@ -65,7 +65,7 @@ void add_lab_files(RouteTable& table) {
   table.push_back(file_route("/favicon.svg", "getConsoleIcon", "image/svg+xml", "admin/console/icon.svg"));
 }
 
-AdminReply switch_reply(const Result<std::string>& effect, const LabServer::Say& say) {
+AdminReply log_effect_and_make_reply(const Result<std::string>& effect, const LabServer::Say& say) {
   if (effect) {
     say(*effect);
     return json_reply({{"effect", *effect}});
@@ -75,12 +75,12 @@ AdminReply switch_reply(const Result<std::string>& effect, const LabServer::Say&
   return Problem{.status = status, .detail = effect.error().message}.reply();
 }
 
-void add_node_switches(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
+void add_node_fault_routes(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
   const auto add = [&](NodeSwitch what, std::string_view path, std::string_view id, std::string_view summary) {
     const Parameter node{.name = "node", .kind = ParameterKind::kNumber, .help = "number of a node", .example = "1"};
     table.push_back(
         lab_route("POST", path, id, summary, {node}, [&rig, say, what](const CallPointer& call, const AdminDone& done) {
-          done(switch_reply(rig.switch_node(what, call->number("node").value_or(0)), say));
+          done(log_effect_and_make_reply(rig.apply_node_process_action(what, call->number("node").value_or(0)), say));
         }));
   };
   add(NodeSwitch::kKill, "/v1/lab/nodes/{node}/kill", "killNode", "Ends a node without warning");
@@ -89,7 +89,7 @@ void add_node_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
   add(NodeSwitch::kStart, "/v1/lab/nodes/{node}/start", "startNode", "Starts a dead node again");
 }
 
-void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
+void add_link_fault_routes(RouteTable& table, LabCluster& rig, const LabServer::Say& say) {
   using Kind = LinkChange::Kind;
   const auto add = [&](Kind kind, std::string_view path, std::string_view id, std::string_view summary) {
     std::vector<Parameter> parameters = {{.name = "a", .help = "a node or a site", .example = "east"},
@@ -114,7 +114,7 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
           const auto text = [&](const char* name) { return call->text(name) != nullptr ? *call->text(name) : ""; };
           const auto delay_ms = static_cast<uint32_t>(call->number("ms").value_or(0));
           const bool one_way = text("one_way") == "true";
-          done(switch_reply(rig.change_links({kind, text("a"), text("b"), delay_ms, one_way}), say));
+          done(log_effect_and_make_reply(rig.change_links({kind, text("a"), text("b"), delay_ms, one_way}), say));
         }));
   };
   add(Kind::kCut, "/v1/lab/cut", "cutLinks", "Cuts the links between two sides");
@@ -125,21 +125,21 @@ void add_link_switches(RouteTable& table, LabCluster& rig, const LabServer::Say&
 
 RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCache& views, const LabServer::Say& say) {
   RouteTable table;
-  add_lab_files(table);
-  add_node_switches(table, rig, say);
-  add_link_switches(table, rig, say);
+  add_lab_static_file_routes(table);
+  add_node_fault_routes(table, rig, say);
+  add_link_fault_routes(table, rig, say);
   add_node_call_route(table, rig);
   table.push_back(lab_route("POST", "/v1/lab/nodes", "addNode", "Starts one more node", {},
                             [&rig, &files, say](const CallPointer&, const AdminDone& done) {
                               rig.add_node(files, [say, done](const Result<std::string>& effect) {
-                                done(switch_reply(effect, say));
+                                done(log_effect_and_make_reply(effect, say));
                               });
                             }));
   table.push_back(
       lab_route("GET", "/v1/lab", "getSwitches", "The nodes and their links", {},
                 [&rig](const CallPointer&, const AdminDone& done) { done(json_reply(nodes_and_links_json(rig))); }));
   const auto gather = [&views](const CallPointer&, const AdminDone& done) {
-    views.gather([done](const nlohmann::json& all) { done(json_reply(all)); });
+    views.fetch_node_statuses([done](const nlohmann::json& all) { done(json_reply(all)); });
   };
   table.push_back(
       lab_route("GET", "/v1/lab/views", "getViews", "What each node says of itself", {}, gather, kAnyArray));

@@ -57,7 +57,7 @@ json nodes_and_links_json(const LabCluster& rig) {
   return {{"nodes", nodes}, {"links", links}};
 }
 
-void LabStatusCache::gather(Done done) {
+void LabStatusCache::fetch_node_statuses(Done done) {
   waiting_.push_back(std::move(done));
   if (waiting_.size() > 1) return;
   const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { deliver_statuses(); });

@@ -19,7 +19,7 @@ class LabStatusCache {
   using Done = std::function<void(const nlohmann::json&)>;
   explicit LabStatusCache(LabCluster& rig) : rig_(rig) {}
   // An array with {"node", "status", "message", "leads"} for each node that answers within a second.
-  void gather(Done done);
+  void fetch_node_statuses(Done done);
 
  private:
   void deliver_statuses();

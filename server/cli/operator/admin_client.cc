@@ -47,7 +47,8 @@ std::string wildcard_to_loopback(const std::string& address) {
 }
 
 // HTTPS if the address says so. If it says nothing: if an option of TLS is given, or the configuration has admin.tls.
-Result<HttpTls> tls_to(std::string_view address, const CliInput& input, const config::NodeConfig& config) {
+Result<HttpTls> tls_settings_for_address(std::string_view address, const CliInput& input,
+                                         const config::NodeConfig& config) {
   const bool has_options = input.has("--cacert") || input.has("--cert") || input.has("--key");
   if (address.starts_with("http://") && has_options)
     return Error{ErrorCode::kInvalidArgument, "--cacert, --cert and --key go with https://, not with http://"};
@@ -98,7 +99,7 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
   return error(ErrorCode::kOutcomeUnknown, fmt::format("{}. The request may have been carried out", what));
 }
 
-Error refusal_by(const AdminClient& client, std::string_view method, const HttpAnswer& answer) {
+Error error_from_http_status(const AdminClient& client, std::string_view method, const HttpAnswer& answer) {
   std::string why = problem_text(answer.body);
   if (why.empty()) {
     return {ErrorCode::kUnsupported,
@@ -126,7 +127,7 @@ Result<json> json_of(const AdminClient& client, const HttpAnswer& answer) {
 }
 
 // send() adds the parameter `on` by itself. The node that has forwarded the request has put it last.
-std::string next_page(const HttpAnswer& answer, uint64_t node) {
+std::string next_page_path(const HttpAnswer& answer, uint64_t node) {
   const std::string link = answer.field("link");
   if (!link.starts_with('<')) return {};
   std::string path = link.substr(1, link.find('>') - 1);
@@ -248,7 +249,7 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   AdminClient client{named.empty() ? wildcard_to_loopback(config->admin_listen) : named,
                      with_token && !by_user ? config->admin_token : "", environment.unreadable};
   if (with_token) {  // What needs none answers without TLS too.
-    CAIRN_TRY(client.tls, tls_to(as_written, input, *config));
+    CAIRN_TRY(client.tls, tls_settings_for_address(as_written, input, *config));
     CAIRN_TRY(client.login, login_of(input));
   }
   return client;
@@ -286,7 +287,7 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
     return Error{direct.error().code,
                  problem_text(answer.body) + (answer.status == 503 ? "; " : " ") + direct.error().message};
   }
-  if (answer.status < 200 || answer.status >= 300) return refusal_by(*this, method, answer);
+  if (answer.status < 200 || answer.status >= 300) return error_from_http_status(*this, method, answer);
   return answer;
 }
 
@@ -309,7 +310,7 @@ Result<json> AdminClient::get_pages(std::string path) const {
     CAIRN_TRY(json page, json_of(*this, answer));
     if (!page.is_array()) page = json::array({std::move(page)});
     for (json& item : page) all.push_back(std::move(item));
-    path = next_page(answer, node);
+    path = next_page_path(answer, node);
   }
   return all;
 }

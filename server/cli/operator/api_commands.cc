@@ -12,7 +12,7 @@ namespace {
 
 using nlohmann::json;
 
-Result<void> print_answer(const OperatorCall& call, const std::string& method, const std::string& path) {
+Result<void> call_api_and_print_answer(const OperatorCall& call, const std::string& method, const std::string& path) {
   CAIRN_TRY(const HttpAnswer answer, call.client.send(method, path, call.input.text("--body")));
   const json parsed = json::parse(answer.body, nullptr, false);
   if (!parsed.is_discarded()) {
@@ -37,14 +37,17 @@ void add_api_commands(CliTable& table) {
                                      return call.ask_nodes("POST", "/v1/probe",
                                                            [](const json&) { return "every range took a write\n"; });
                                    }));
-  table.push_back(operator_command("metrics", "print the metrics of a node", {},
-                                   [](const OperatorCall& call) { return print_answer(call, "GET", "/metrics"); }));
-  table.push_back(operator_command(
-      "api", "send any request to the admin API, without confirmation",
-      {{"method", "METHOD", "of HTTP", true, false, {"GET", "POST", "PUT", "PATCH", "DELETE"}},
-       {"path", "PATH", "with its query, such as /v1/version", true},
-       {"--body", "JSON", "of the request"}},
-      [](const OperatorCall& call) { return print_answer(call, call.input.text("method"), call.input.text("path")); }));
+  table.push_back(operator_command("metrics", "print the metrics of a node", {}, [](const OperatorCall& call) {
+    return call_api_and_print_answer(call, "GET", "/metrics");
+  }));
+  table.push_back(
+      operator_command("api", "send any request to the admin API, without confirmation",
+                       {{"method", "METHOD", "of HTTP", true, false, {"GET", "POST", "PUT", "PATCH", "DELETE"}},
+                        {"path", "PATH", "with its query, such as /v1/version", true},
+                        {"--body", "JSON", "of the request"}},
+                       [](const OperatorCall& call) {
+                         return call_api_and_print_answer(call, call.input.text("method"), call.input.text("path"));
+                       }));
 }
 
 }  // namespace cairn::server

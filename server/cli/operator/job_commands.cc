@@ -26,15 +26,15 @@ Result<void> show_job(const OperatorCall& call) {
 }
 
 // A snapshot leaves no result, and a node of an older version keeps none.
-bool has_result(const AdminClient& node, const std::string& id) {
+bool job_keeps_its_result(const AdminClient& node, const std::string& id) {
   return !id.starts_with("snapshot-") && node.get("/v1/jobs/" + url_text(id)).value_or(json()).contains("reason");
 }
 
 // Waits for a job that leaves no result. A merge continues under other ids, and is done when its range is gone.
-Result<void> await_one_job(const OperatorCall& call, const AdminClient& node, const std::string& id) {
+Result<void> await_job_without_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   json first;
   const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };
-  CAIRN_TRY_VOID(wait_for_order(call, node, id, [&](const json& job) {
+  CAIRN_TRY_VOID(wait_for_jobs_fail_if_cancelled(call, node, id, [&](const json& job) {
     if (job.at("id") == id) first = job;
     return job.at("id") == id || (merges() && job.at("text") == first.at("text"));
   }));
@@ -61,10 +61,10 @@ Result<void> await_job(const OperatorCall& call) {
     CAIRN_TRY_VOID(wait_for_decommission(call, watcher, leaving));
   } else if (!call.input.has("job")) {
     CAIRN_TRY_VOID(wait_for_jobs(call, node, "a job", [](const json&) { return true; }));
-  } else if (id.contains('@') || id.starts_with("index-") || has_result(node, id)) {
+  } else if (id.contains('@') || id.starts_with("index-") || job_keeps_its_result(node, id)) {
     CAIRN_TRY_VOID(wait_for_result(call, node, id));
   } else if (id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
-    CAIRN_TRY_VOID(await_one_job(call, node, id));
+    CAIRN_TRY_VOID(await_job_without_result(call, node, id));
   } else {
     return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no id of a job. `cairnd job list` lists them", id)};
   }

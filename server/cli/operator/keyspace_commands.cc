@@ -142,8 +142,8 @@ std::string keyspaces_view(const json& keyspaces) {
          feeds_view(keyspaces);
 }
 
-Result<void> send_keyspace(const OperatorCall& call, const std::string& method, const std::string& path,
-                           const json& body) {
+Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std::string& method,
+                                             const std::string& path, const json& body) {
   CAIRN_TRY(const json answer, call.client.call(method, call.with_query(path, {"--dry-run"}), body));
   call.show(answer, [&](const json&) {
     if (!answer.contains("effect")) return keyspaces_view(json::array({answer}));
@@ -157,7 +157,7 @@ Result<void> send_keyspace(const OperatorCall& call, const std::string& method, 
 Result<void> create_a_keyspace(const OperatorCall& call) {
   json body = keyspace_body(call.input, true);
   body["name"] = call.input.text("name");
-  return send_keyspace(call, "POST", "/v1/keyspaces", body);
+  return send_keyspace_request_and_print(call, "POST", "/v1/keyspaces", body);
 }
 
 // Asks the operator if the node says that the change loses something.
@@ -185,7 +185,7 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
     }
   }
   if (!call.input.has("--dry-run") && !call.input.has("--yes")) CAIRN_TRY_VOID(confirm_loss(call, body));
-  return send_keyspace(call, "PATCH", keyspace_path(call), body);
+  return send_keyspace_request_and_print(call, "PATCH", keyspace_path(call), body);
 }
 
 // The API sends bytes that are not UTF-8 percent-encoded, in a field with another name.
@@ -216,7 +216,7 @@ Result<void> list_time_series(const OperatorCall& call) {
   });
 }
 
-Result<void> sum_up_time_series(const OperatorCall& call) {
+Result<void> show_time_series_summary(const OperatorCall& call) {
   const JsonView columns = table_view({{"FROM", "/first_ms", time_cell},
                                        {"SAMPLES", "/finite"},
                                        {"MIN", "/min"},
@@ -227,7 +227,7 @@ Result<void> sum_up_time_series(const OperatorCall& call) {
                    [&](const json& plot) { return columns(plot.at("columns")); });
 }
 
-Result<void> list_figures(const OperatorCall& call) {
+Result<void> list_keyspace_statistics(const OperatorCall& call) {
   return call.ask_nodes("GET", "/v1/node/keyspaces",
                         table_view({{"KEYSPACE", "/keyspace"},
                                     {"CONSENSUS", "/consensus"},
@@ -305,9 +305,9 @@ void add_keyspace_commands(CliTable& table) {
                                   {"--from", "N", "the earliest time, in ms since 1970"},
                                   {"--to", "N", "the latest time"},
                                   {"--lines", "N", "maximum number to show (20)"}},
-                                 sum_up_time_series),
+                                 show_time_series_summary),
                 operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
-                                 list_figures)});
+                                 list_keyspace_statistics)});
 }
 
 }  // namespace cairn::server

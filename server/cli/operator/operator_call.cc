@@ -194,7 +194,7 @@ Result<void> check_numbers(const std::vector<CliArgument>& arguments, const CliI
   return {};
 }
 
-int exit_code_of(const Error& error) {
+int print_error_for_exit_code(const Error& error) {
   fmt::print(stderr, "cairnd: {}\n", terminal_text(error.message));
   return error.code == ErrorCode::kInvalidArgument ? kExitConfiguration : kExitRunTime;
 }
@@ -226,7 +226,7 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
           .arguments = std::move(arguments),
           .run = [attempt = std::move(attempt)](const CliInput& input) {
             const Result<void> done = attempt(input);
-            return done ? kExitClean : exit_code_of(done.error());
+            return done ? kExitClean : print_error_for_exit_code(done.error());
           }};
 }
 

@@ -56,6 +56,6 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
                             OperatorRun run);
 
 Result<void> check_numbers(const std::vector<CliArgument>& arguments, const CliInput& input);
-int exit_code_of(const Error& error);  // Prints the error, and returns the exit code for it.
+int print_error_for_exit_code(const Error& error);  // Prints the error, and returns the exit code for it.
 
 }  // namespace cairn::server

@@ -34,7 +34,7 @@ std::string range_view(json range) {
   return fields_view(range);
 }
 
-std::string holders_cell(const json& replicas) {
+std::string replica_nodes_cell(const json& replicas) {
   std::vector<std::string> nodes;
   for (const json& replica : replicas) {
     nodes.push_back(value_cell(replica.at("node")) + (replica.at("role") == "learner"        ? " (comes)"
@@ -52,7 +52,7 @@ Result<void> list_ranges(const OperatorCall& call) {
                                 {"BOUNDS", "", bounds_cell},
                                 {"STATE", "/state"},
                                 {"LEADER", "/leader/node"},
-                                {"NODES", "/replicas", holders_cell},
+                                {"NODES", "/replicas", replica_nodes_cell},
                                 {"SIZE", "/size_bytes", size_cell},
                                 {"COMMANDS/S", "/commands_per_s"},
                                 {"LEADER-NAME", "/leader/name"}}));
@@ -79,7 +79,7 @@ Result<void> change_range_and_wait(const OperatorCall& call, const std::string& 
   if (granted.is_null() || call.input.has("--no-wait")) return {};
   const auto effect = granted.at("effect").get<std::string>();
   const std::string what = fmt::format("range {}", call.number("range"));
-  CAIRN_TRY_VOID(wait_for_order(
+  CAIRN_TRY_VOID(wait_for_jobs_fail_if_cancelled(
       call, call.client, what, [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
   const Result<json> range = call.client.get(range_path(call));
   if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
@@ -107,7 +107,7 @@ Result<void> move_range(const OperatorCall& call) {
       [&](const json& range) { return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived); });
 }
 
-Result<void> transfer_range(const OperatorCall& call) {
+Result<void> transfer_range_leadership(const OperatorCall& call) {
   CAIRN_TRY(const json granted, post_with_retries(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
   if (granted.is_null()) return {};
   const auto leads = [&](const json& replica) {
@@ -161,7 +161,7 @@ void add_range_commands(CliTable& table) {
                         order({{"--from", "NODE", "loses its replica", true}, {"--to", "NODE", "gets it", true}}),
                         move_range),
        operator_command("range transfer", "transfer a range's leadership to another node",
-                        order({{"--to", "NODE", "the new leader", true}}), transfer_range),
+                        order({{"--to", "NODE", "the new leader", true}}), transfer_range_leadership),
        operator_command("range decisions", "list recent decisions about ranges, with their reasons", {},
                         list_decisions)});
 }

@@ -44,7 +44,7 @@ uint64_t whole_number_in(const json& reply) {
 }
 
 // Gives the parts of the reply of CAIRN.TRACE their names.
-json named_trace(const json& parts) {
+json trace_reply_to_json(const json& parts) {
   json trace = {{"reply", parts.at(1)}, {"steps", json::array()}, {"silent_nodes", json::array()}};
   for (const json& step : parts.at(3).at("items")) {
     const json& fields = step.at("items");
@@ -112,7 +112,7 @@ Result<void> run_traced(const OperatorCall& call) {
     return Error{
         ErrorCode::kUnsupported,
         "the command has run, but its reply is too large or too deeply nested for the admin API: use redis-cli"};
-  call.show(named_trace(parts), waterfall_view);
+  call.show(trace_reply_to_json(parts), waterfall_view);
   return {};
 }
 

@@ -20,9 +20,9 @@ constexpr auto kAbsenceBorne = std::chrono::seconds(15);
 constexpr int kFirstLookMs = 20, kLookMsMax = 500;
 constexpr std::string_view kEraseLine = "\r\x1b[K";
 
-bool draws_bar() { return ::isatty(STDERR_FILENO) != 0; }
+bool stderr_is_terminal() { return ::isatty(STDERR_FILENO) != 0; }
 
-WorkLeft work_of(const json& job) {
+WorkLeft progress_of_job(const json& job) {
   const json& progress = job.at("progress");
   const json blocked_by = job.value("blocked_by", json::array());
   return {progress.at("done").get<uint64_t>(), progress.at("total").get<uint64_t>(),
@@ -34,7 +34,7 @@ Result<std::optional<WorkLeft>> remaining_work_or_error(const json& job) {
   const json& state = job.at("state");
   if (state == "failed" || state == "cancelled")
     return Error{ErrorCode::kUnsupported, "it was not carried out: " + value_cell(job.at("reason"))};
-  return state == "done" ? std::nullopt : std::optional(work_of(job));
+  return state == "done" ? std::nullopt : std::optional(progress_of_job(job));
 }
 
 // Only the two ends of a snapshot know how far it is.
@@ -51,7 +51,7 @@ class SnapshotWatch {
     }
     if (!receiver_) return std::nullopt;
     for (const json& job : receiver_->get("/v1/jobs").value_or(json::array())) {
-      if (job.at("kind") == "snapshot_receive" && job.at("range") == move.at("range")) return work_of(job);
+      if (job.at("kind") == "snapshot_receive" && job.at("range") == move.at("range")) return progress_of_job(job);
     }
     return std::nullopt;
   }
@@ -65,18 +65,19 @@ class SnapshotWatch {
 }  // namespace
 
 ProgressLine::~ProgressLine() {
-  if (draws_bar() && !line_.empty()) std::fwrite(kEraseLine.data(), 1, kEraseLine.size(), stderr);
+  if (stderr_is_terminal() && !line_.empty()) std::fwrite(kEraseLine.data(), 1, kEraseLine.size(), stderr);
 }
 
 void ProgressLine::show(const WorkLeft& work) {
-  const std::string_view erase = draws_bar() ? kEraseLine : "";
+  const std::string_view erase = stderr_is_terminal() ? kEraseLine : "";
   if (std::exchange(blocked_by_, work.blocked_by) != work.blocked_by && !blocked_by_.empty()) {
     fmt::print(stderr, "{}{}\n", erase, terminal_text(what_ + " is blocked: " + blocked_by_));
     line_.clear();
   }
-  std::string line = terminal_text(what_ + ": " + progress_text(work.done, work.total, work.unit, draws_bar()));
-  if (line == line_ || (!draws_bar() && steady_clock::now() < line_at_ + kLinePause)) return;
-  fmt::print(stderr, "{}{}{}", erase, line, draws_bar() ? "" : "\n");
+  std::string line =
+      terminal_text(what_ + ": " + progress_text(work.done, work.total, work.unit, stderr_is_terminal()));
+  if (line == line_ || (!stderr_is_terminal() && steady_clock::now() < line_at_ + kLinePause)) return;
+  fmt::print(stderr, "{}{}{}", erase, line, stderr_is_terminal() ? "" : "\n");
   line_ = std::move(line);
   line_at_ = steady_clock::now();
 }
@@ -114,18 +115,18 @@ Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, co
     std::vector<json> jobs;
     std::ranges::copy_if(all, std::back_inserter(jobs), wanted);
     if (jobs.empty()) return std::optional<WorkLeft>();
-    if (jobs.size() == 1) return std::optional(snapshot.look(jobs.front()).value_or(work_of(jobs.front())));
+    if (jobs.size() == 1) return std::optional(snapshot.look(jobs.front()).value_or(progress_of_job(jobs.front())));
     most = std::max<uint64_t>(most, jobs.size());
     WorkLeft left{most - jobs.size(), most, "jobs"};
     for (const json& job : jobs) {
-      if (left.blocked_by.empty()) left.blocked_by = work_of(job).blocked_by;
+      if (left.blocked_by.empty()) left.blocked_by = progress_of_job(job).blocked_by;
     }
     return std::optional(left);
   });
 }
 
-Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
-                            const std::function<bool(const json&)>& wanted) {
+Result<void> wait_for_jobs_fail_if_cancelled(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                                             const std::function<bool(const json&)>& wanted) {
   std::set<std::string> seen;
   CAIRN_TRY_VOID(wait_for_jobs(call, node, what, [&](const json& job) {
     if (!wanted(job)) return false;
@@ -163,7 +164,8 @@ Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& no
     if (found == jobs.end())
       return Error{ErrorCode::kNotFound, fmt::format("`cairnd backup status` shows no job '{}'", id)};
     job = *found;
-    return job.at("state") == "running" || job.at("state") == "queued" ? std::optional(work_of(job)) : std::nullopt;
+    return job.at("state") == "running" || job.at("state") == "queued" ? std::optional(progress_of_job(job))
+                                                                       : std::nullopt;
   }));
   const auto text = job.at("text").get<std::string>();
   if (job.at("state") != "done") return Error{ErrorCode::kUnavailable, text};

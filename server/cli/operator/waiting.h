@@ -44,8 +44,8 @@ Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, co
                            const std::function<bool(const nlohmann::json&)>& wanted);
 // Waits as wait_for_jobs() does, for the jobs of one planned move, split or merge of a range. It fails if one of the
 // jobs was cancelled.
-Result<void> wait_for_order(const OperatorCall& call, const AdminClient& node, const std::string& what,
-                            const std::function<bool(const nlohmann::json&)>& wanted);
+Result<void> wait_for_jobs_fail_if_cancelled(const OperatorCall& call, const AdminClient& node, const std::string& what,
+                                             const std::function<bool(const nlohmann::json&)>& wanted);
 // Fails if the balancer's list of decisions at `node` shows that one of these jobs was cancelled.
 Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs);
 // Waits for a job at a node that keeps results, and fails with the reason if the job has failed or was cancelled.

@@ -97,7 +97,7 @@ bool BackupCatalog::Store::needs_sweep(uint64_t deleted, uint64_t kept) const {
   return kept <= kManifestsPerBackup || (unswept + deleted) * kManifestsPerBackup >= kept || !failure.empty();
 }
 
-Result<void> BackupCatalog::begin(BackupOrder order, uint64_t now_ms) {
+Result<void> BackupCatalog::start_job(BackupOrder order, uint64_t now_ms) {
   if (job) return Error{ErrorCode::kInUse, fmt::format("the job {} runs: {}", job->id(), job->text())};
   ++last_serial;
   if (order.kind == BackupOrder::Kind::kCreate) order.backup = new_backup_id(now_ms, last_serial);
@@ -121,7 +121,7 @@ void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
   forget_old_jobs(*this, now_ms);
   job.reset();
   if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
-    (void)begin({.store = next->store, .before = next->before}, now_ms);
+    (void)start_job({.store = next->store, .before = next->before}, now_ms);
 }
 
 Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {
@@ -143,7 +143,7 @@ const std::string* BackupCatalog::store_for_pre_flush_backup() const {
 uint64_t BackupCatalog::request_backup_before_flush(const std::string& what, uint64_t now_ms) {
   const std::string* store = store_for_pre_flush_backup();
   if (store == nullptr) return 0;
-  if (begin({.store = *store, .before = what}, now_ms)) return last_serial;
+  if (start_job({.store = *store, .before = what}, now_ms)) return last_serial;
   if (!queued) queued = {*store, what};
   return last_serial + 1;
 }

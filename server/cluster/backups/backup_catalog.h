@@ -65,7 +65,7 @@ struct BackupCatalog {
   // Invariant: set only while a job runs. It starts when that job ends, with the next serial number.
   std::optional<Queued> queued;
 
-  Result<void> begin(BackupOrder order, uint64_t now_ms);  // Starts a job. kInUse: another one runs.
+  Result<void> start_job(BackupOrder order, uint64_t now_ms);  // Starts a job. kInUse: another one runs.
   // Moves the running job, if any, to `ended`. If it was the successful safety backup of a restore, the restore resumes
   // instead.
   void end(Result<std::string> outcome, uint64_t now_ms);

@@ -72,7 +72,7 @@ void BackupJob::resume_after_backup() {
   stage = Stage::kEmpty;
 }
 
-void BackupJob::end_emptying() {
+void BackupJob::restart_after_keyspaces_emptied() {
   CAIRN_ASSERT(!replacement.saved_as.empty());
   ++restored.epoch;  // A new epoch rejects delayed flushes, which would delete restored keys.
   begin_again({});
@@ -89,7 +89,7 @@ void BackupJob::end_verification() {
   stage = Stage::kFinish;
 }
 
-void BackupJob::open(uint64_t of_cut, std::vector<Part> all) {
+void BackupJob::start_measuring_parts(uint64_t of_cut, std::vector<Part> all) {
   cut = of_cut;
   parts = std::move(all);
   stage = Stage::kMeasure;
@@ -114,10 +114,10 @@ void BackupJob::record_progress(size_t share, uint64_t has_moved, uint64_t of_by
 void BackupJob::finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes) {
   shares.at(share).done = true;
   record_progress(share, has_moved, of_bytes);
-  advance();
+  advance_stage_if_shares_done();
 }
 
-void BackupJob::advance() {
+void BackupJob::advance_stage_if_shares_done() {
   if (!is_shared() || !std::ranges::all_of(shares, [](const Share& one) { return one.done || one.ranges.empty(); }))
     return;
   if (stage == Stage::kMeasure) {
@@ -137,7 +137,7 @@ void BackupJob::reassign_ranges_of_node(NodeId node, std::string why) {
     if (share.node == node && !(share.done && stage == Stage::kCopy)) share.ranges.clear();
   }
   assign_ranges_to_nodes();
-  advance();
+  advance_stage_if_shares_done();
 }
 
 // Assigns the ranges to nodes. Replicas compact independently, so only the replica that was backed up last time has

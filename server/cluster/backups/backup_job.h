@@ -115,10 +115,10 @@ struct BackupJob {
   // Starts the safety backup. Requires: must_save_first(), and other writers are blocked.
   void pause_for_backup(const std::string& store, uint64_t now_ms);
   void resume_after_backup();
-  void end_emptying();
+  void restart_after_keyspaces_emptied();
   void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
   void end_verification();
-  void open(uint64_t of_cut, std::vector<Part> all);
+  void start_measuring_parts(uint64_t of_cut, std::vector<Part> all);
   // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
   void record_progress(size_t share, uint64_t has_moved, uint64_t of_bytes);
   void finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes);
@@ -129,7 +129,7 @@ struct BackupJob {
 
  private:
   void assign_ranges_to_nodes();
-  void advance();
+  void advance_stage_if_shares_done();
 };
 
 }  // namespace cairn::server

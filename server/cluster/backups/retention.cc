@@ -37,7 +37,7 @@ uint64_t keys_lost_in_mass_deletion(const KeysByDatabase& earlier, const KeysByD
   return lost;
 }
 
-std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms) {
+std::vector<HeldLoss> updated_mass_deletion_holds(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms) {
   std::vector<HeldLoss> losses = previous.notes.losses;
   std::erase_if(losses, [&](const HeldLoss& loss) { return loss.until_ms <= now_ms; });
   // A backup that was taken before a flush is already protected from deletion.
@@ -67,8 +67,8 @@ void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
   std::erase_if(catalog.ended, [&](const BackupCatalog::Ended& job) { return !kept.contains(job.serial); });
 }
 
-std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest,
-                                  const RestoreSources& sources) {
+std::optional<BackupHold> retention_hold_for(const RetainedBackup& backup, const RetainedBackup& newest,
+                                             const RestoreSources& sources) {
   BackupHold hold;
   const auto loss = std::ranges::find(newest.notes.losses, backup.id, &HeldLoss::backup);
   if (loss != newest.notes.losses.end()) {
@@ -87,7 +87,7 @@ std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups
   for (size_t newer_ones = 0; newer_ones < backups.size(); ++newer_ones) {
     const RetainedBackup &backup = backups[newer_ones], &newest = backups.front();
     const bool is_newest_whole_one = backup.is_whole && !std::exchange(has_whole_one, true);
-    const std::optional<BackupHold> hold = hold_on(backup, newest, sources);
+    const std::optional<BackupHold> hold = retention_hold_for(backup, newest, sources);
     if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
     if (!schedule.keeps(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
       expired.push_back(backup.id);

@@ -53,7 +53,7 @@ uint64_t keys_lost_in_mass_deletion(const KeysByDatabase& earlier, const KeysByD
 // Returns the losses of a backup at `now_ms` that follows `previous` and has found `lost_keys` missing. The newest
 // loss always stays, because nobody has had the time to notice it. Of the others the largest stay, so that a small
 // database that often runs empty cannot push out a disaster.
-std::vector<HeldLoss> losses_after(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms);
+std::vector<HeldLoss> updated_mass_deletion_holds(const RetainedBackup& previous, uint64_t lost_keys, uint64_t now_ms);
 
 // The ids of the backups of one store that restores have asked for lately, each with the end of its hold. A restore may
 // have failed after it had emptied a keyspace, or may have been a first look. Then its backup is needed again.
@@ -68,8 +68,8 @@ struct BackupHold {
   std::string before;
   uint64_t until_ms = 0;
 };
-std::optional<BackupHold> hold_on(const RetainedBackup& backup, const RetainedBackup& newest,
-                                  const RestoreSources& sources);
+std::optional<BackupHold> retention_hold_for(const RetainedBackup& backup, const RetainedBackup& newest,
+                                             const RestoreSources& sources);
 
 // Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do the newest whole
 // one and those with a hold.

@@ -29,7 +29,7 @@ double share_in(const Counts& counts, const typename Counts::key_type& source, d
   return found == counts.end() ? 0 : static_cast<double>(found->second) / sum;
 }
 
-double margin_of_share(double share, double commands) {
+double sampling_error_of_share(double share, double commands) {
   return kDeviations * std::sqrt(share * (1 - share) / commands);
 }
 
@@ -105,8 +105,8 @@ bool LastingMajority<Source>::has_changed() const {
     if (commands >= kCommandsOfChange + kGrowthOfChange * expected) return true;
     if (usual_.empty()) return false;
     const auto overwhelms = [&](const auto& entry) {
-      return entry.first != winner_ &&
-             share_in(sum, entry.first, commands) >= kShareAtAnyTime + margin_of_share(kShareAtAnyTime, commands);
+      return entry.first != winner_ && share_in(sum, entry.first, commands) >=
+                                           kShareAtAnyTime + sampling_error_of_share(kShareAtAnyTime, commands);
     };
     return std::ranges::any_of(sum, overwhelms) || shares_differ(sum, usual_, kShareOfChange, kDeviations);
   });
@@ -120,14 +120,14 @@ void LastingMajority<Source>::choose_winner() {
         [&](const Counts& one) { return share_in(one, source, sum_of_counts(one)) > kShareToStay; }));
   };
   const auto has_lost = [&](const Counts& sum, double commands, size_t /*periods*/) {
-    return share_in(sum, winner_, commands) < kShareToStay - margin_of_share(kShareToStay, commands);
+    return share_in(sum, winner_, commands) < kShareToStay - sampling_error_of_share(kShareToStay, commands);
   };
   if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_for_recent_periods(periods_, has_lost)) winner_ = {};
 
   if (periods_.front().empty()) return;
   const Source& first = std::ranges::max_element(periods_.front(), {}, &Counts::value_type::second)->first;
   const auto has_won = [&](const Counts& sum, double commands, size_t /*periods*/) {
-    return share_in(sum, first, commands) >= kShareToWin + margin_of_share(kShareToWin, commands);
+    return share_in(sum, first, commands) >= kShareToWin + sampling_error_of_share(kShareToWin, commands);
   };
   if (periods_led_by(first) == kOriginPeriods && holds_for_recent_periods(periods_, has_won)) winner_ = first;
 }

@@ -60,7 +60,7 @@ class Summary {
     report_ranges();
     std::ranges::move(network_messages(view_), std::back_inserter(out_.messages));
     report_nodes();
-    std::ranges::move(outcome_messages(view_), std::back_inserter(out_.messages));
+    std::ranges::move(command_failure_and_stall_messages(view_), std::back_inserter(out_.messages));
     report_next_failure();
     report_clocks();
     report_feeds();
@@ -334,7 +334,7 @@ class Summary {
 
   void report_nodes() {
     auto silent = nodes_that([&](const ViewedNode& node) {
-      return !reachable(node.id) && !node.stands_still && !explains_silence(view_, node);
+      return !reachable(node.id) && !node.stands_still && !network_fault_explains_silence(view_, node);
     });
     if (!silent.empty()) {
       std::string text = fmt::format("{} {} not answer", names_of(silent), silent.size() == 1 ? "does" : "do");

@@ -27,7 +27,7 @@ bool is_unfit_voter(const PlannerFacts& facts, NodeId node) {
   return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
 }
 
-bool keeps_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
+bool is_peer_caught_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
   return !peer.snapshotting && !peer.suspect && facts.reaches(peer.member.node) && peer.match.value != 0 &&
          peer.match.value + kPromotionLag >= facts.group0->commit.value;
 }
@@ -52,11 +52,12 @@ sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId
 // Chooses the learner to promote in place of `going`. Among those that have caught up and satisfy `may_vote`, it is the
 // one that shares its zone and machine with the fewest voters.
 template <class Predicate>
-std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predicate may_vote, NodeId going = {}) {
+std::optional<consensus::Member> best_learner_to_promote(const PlannerFacts& facts, Predicate may_vote,
+                                                         NodeId going = {}) {
   std::optional<consensus::Member> best;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    if (peer.voter || is_unfit_voter(facts, node) || !keeps_up(facts, peer) || !may_vote(node)) continue;
+    if (peer.voter || is_unfit_voter(facts, node) || !is_peer_caught_up(facts, peer) || !may_vote(node)) continue;
     if (!best || voter_crowding(facts, node, going) < voter_crowding(facts, best->node, going)) best = peer.member;
   }
   return best;
@@ -66,7 +67,7 @@ std::optional<consensus::Member> best_learner(const PlannerFacts& facts, Predica
 // voters are caught up.
 std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
-  const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !keeps_up(facts, peer); };
+  const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !is_peer_caught_up(facts, peer); };
   if (std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
   const auto may_vote = [&](NodeId node) {
     const NodeRecord& record = facts.directory->nodes().at(node);
@@ -80,7 +81,7 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
   });
   std::ranges::stable_sort(crowded, std::ranges::greater(), crowding);
   for (const consensus::Member& going : crowded) {
-    const auto coming = best_learner(facts, may_vote, going.node);
+    const auto coming = best_learner_to_promote(facts, may_vote, going.node);
     if (!coming || voter_crowding(facts, coming->node, going.node) >= crowding(going)) continue;
     consensus::ChangeConfig change{configuration.voters, configuration.learners};
     move_member(*coming, change.learners, change.voters);
@@ -92,13 +93,13 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
 
 // A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
 // learner. Both happen in one change, so that the group never has fewer voters, or a higher majority, than it needs to.
-std::optional<consensus::ChangeConfig> voters_change(const PlannerFacts& facts) {
+std::optional<consensus::ChangeConfig> next_system_voter_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   consensus::ChangeConfig change{configuration.voters, configuration.learners};
   const auto count = [&](auto holds) {
     return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
   };
-  const auto coming = best_learner(facts, [](NodeId) { return true; });
+  const auto coming = best_learner_to_promote(facts, [](NodeId) { return true; });
   if (coming && count([&](NodeId node) { return !is_unfit_voter(facts, node); }) < kSystemVotersMax)
     move_member(*coming, change.learners, change.voters);
   const auto staying = static_cast<size_t>(
@@ -131,7 +132,7 @@ std::optional<consensus::ChangeConfig> next_system_membership_change(const Plann
     // A removed node stays a learner while it is reachable, so that it learns of its removal from the log.
     if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
   }
-  return change.voters != configuration.voters ? change : voters_change(facts);
+  return change.voters != configuration.voters ? change : next_system_voter_change(facts);
 }
 
 // Below format level 4, range descriptors have no preferred leader. This recomputes it from the initial placement.
@@ -149,7 +150,7 @@ std::map<RangeId, NodeId> initial_preferred_leaders(const Directory& directory) 
   return preferred;
 }
 
-bool ranges_have_preferred_leaders(const Directory& directory) {
+bool preferred_leaders_are_assigned(const Directory& directory) {
   return directory.ranges().begin()->second.preferred.value != 0;
 }
 
@@ -166,7 +167,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
   }
   std::ranges::sort(rows, {}, &sharding::RangeDescriptor::start_key);
   const auto placed =
-      ranges_have_preferred_leaders(directory) ? std::map<RangeId, NodeId>() : initial_preferred_leaders(directory);
+      preferred_leaders_are_assigned(directory) ? std::map<RangeId, NodeId>() : initial_preferred_leaders(directory);
   std::map<KeyspaceId, std::vector<sharding::RangeFacts>> all;
   for (const sharding::RangeDescriptor* row : rows) {
     std::vector<sharding::RangeFacts>& ranges = all[row->keyspace_id];
@@ -241,7 +242,7 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
     return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
   }
   if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) {
-    DirectoryChange change = recovery_.next(facts);
+    DirectoryChange change = recovery_.plan_recovery_step(facts);
     return change.empty() ? PlannedStep{} : rows_of(std::move(change), facts);
   }
   const std::optional<consensus::ChangeConfig> members = next_system_membership_change(facts);
@@ -252,8 +253,8 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
   if (auto step = plan_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
   if (directory.level() >= kOrdersLevel && !directory.foreign()) {
-    if (ranges_have_preferred_leaders(directory)) {
-      change = director_.next(facts);
+    if (preferred_leaders_are_assigned(directory)) {
+      change = director_.plan_range_changes(facts);
     } else {
       for (const auto& [id, node] : initial_preferred_leaders(directory))
         change.ranges[id].emplace(*directory.find_range(id)).preferred = node;
@@ -276,7 +277,7 @@ std::optional<PlannedStep> Planner::plan_leader_transfer(const PlannerFacts& fac
     const NodeId node = peer.member.node;
     const bool better =
         is_up(node) || (is_unfit_voter(facts, facts.self) && !is_unfit_voter(facts, node) && best == nullptr);
-    if (peer.voter && better && keeps_up(facts, peer)) best = &peer;
+    if (peer.voter && better && is_peer_caught_up(facts, peer)) best = &peer;
   }
   if (best == nullptr) return std::nullopt;
   transfer_at_ = facts.now + kTransferPause;

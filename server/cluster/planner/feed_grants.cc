@@ -24,8 +24,9 @@ bool has_eviction(const SizeLimit& limit) {
 
 // Returns the name of a keyspace whose change feed writes to a stream in `keyspace` and passes `test`, or an empty
 // string.
-std::string source_of_stream(const Directory& directory, KeyspaceId keyspace,
-                             const std::function<bool(KeyspaceId source, std::string_view stream)>& test = {}) {
+std::string name_of_keyspace_feeding_into(
+    const Directory& directory, KeyspaceId keyspace,
+    const std::function<bool(KeyspaceId source, std::string_view stream)>& test = {}) {
   for (const auto& [source, bytes] : directory.feeds()) {
     const Feed feed = Feed::decode(bytes);
     if (feed.is_on() && feed.keyspace == keyspace && (!test || test(source, feed.stream)))
@@ -62,7 +63,7 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
 
 // Returns the list Feed::ended with the feed `before` appended. A few earlier feeds stay in the list, because their end
 // may not have been written to their streams yet.
-std::string ended_feeds_with(const Feed& before, uint32_t level) {
+std::string append_to_ended_feeds(const Feed& before, uint32_t level) {
   if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
   std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);
   if (all.size() == kEndedFeedsMax) all.erase(all.begin());
@@ -77,7 +78,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
   if (consensus::is_convergent(source)) return "a feed needs one leader: the consensus quorum and sites have no events";
   if (has_retention(source)) return "a keyspace with a retention has no feed, because its samples go without an event";
   if (directory.import_of(source) != 0) return "a keyspace that follows an import or a restore cannot get a feed";
-  if (const std::string other = source_of_stream(directory, source); !other.empty())
+  if (const std::string other = name_of_keyspace_feeding_into(directory, source); !other.empty())
     return fmt::format("this keyspace has the stream of the feed of {}, so it cannot have a feed", other);
   const std::string place = fmt::format("the stream {} would lie in keyspace {}", sharding::quoted(feed.stream),
                                         keyspace_name(directory, feed.keyspace));
@@ -86,7 +87,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
   if (has_eviction(directory.keyspace(feed.keyspace).limit)) return place + ", which evicts";
   if (Feed::decode(directory.feed(feed.keyspace)).is_on()) return place + ", which has a feed";
   const auto is_taken = [&](KeyspaceId other, std::string_view key) { return other != source && key == feed.stream; };
-  const std::string rival = source_of_stream(directory, feed.keyspace, is_taken);
+  const std::string rival = name_of_keyspace_feeding_into(directory, feed.keyspace, is_taken);
   return rival.empty() ? "" : fmt::format("the feed of {} has the stream {}", rival, sharding::quoted(feed.stream));
 }
 }  // namespace
@@ -113,7 +114,7 @@ Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerF
   if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   const Feed before = Feed::decode(directory.feed(id));
   Feed feed = Feed::decode(request.text);
-  const std::string ended = ended_feeds_with(before, directory.level());
+  const std::string ended = append_to_ended_feeds(before, directory.level());
   DirectoryChange change;
   if (feed.stream.empty()) {
     change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
@@ -140,7 +141,7 @@ Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerF
   return change;
 }
 
-void renew_feeds(const PlannerFacts& facts, DirectoryChange& change) {
+void restart_feeds_after_data_loss(const PlannerFacts& facts, DirectoryChange& change) {
   const uint64_t history = cluster_history_id(*facts.directory->cluster());
   for (const auto& [id, bytes] : facts.directory->feeds()) {
     Feed feed = Feed::decode(bytes);
@@ -162,20 +163,21 @@ bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64
 
 std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId keyspace) {
   const bool has_feed = Feed::decode(directory.feed(keyspace)).is_on();
-  const std::string source = has_feed ? keyspace_name(directory, keyspace) : source_of_stream(directory, keyspace);
+  const std::string source =
+      has_feed ? keyspace_name(directory, keyspace) : name_of_keyspace_feeding_into(directory, keyspace);
   if (source.empty()) return {};
   return fmt::format("it has {}; `cairnd keyspace set {} --feed off` ends that",
                      has_feed ? "a feed" : "the stream of a feed", source);
 }
 
 std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
-  const std::string source = has_eviction(limit) ? source_of_stream(directory, keyspace) : "";
+  const std::string source = has_eviction(limit) ? name_of_keyspace_feeding_into(directory, keyspace) : "";
   return source.empty() ? "" : fmt::format("it has the stream of the feed of {}, so it cannot evict", source);
 }
 
 std::string feed_objection_to_rule(const Directory& directory, KeyspaceId giver, std::string_view prefix) {
   const auto is_taken = [&](KeyspaceId /*source*/, std::string_view key) { return key.starts_with(prefix); };
-  const std::string source = source_of_stream(directory, giver, is_taken);
+  const std::string source = name_of_keyspace_feeding_into(directory, giver, is_taken);
   return source.empty() ? "" : fmt::format("the prefix would take the stream of the feed of {}", source);
 }
 

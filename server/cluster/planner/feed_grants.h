@@ -20,7 +20,7 @@ inline constexpr size_t kFeedNameBytesMax = 256;  // The limit holds for the key
 // Like plan_operator_request() in grants.h, for Request::Kind::kSetFeed.
 Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerFacts& facts);
 // Begins each feed anew whose keyspace or stream may have lost writes in a recovery, or is a restored copy.
-void renew_feeds(const PlannerFacts& facts, DirectoryChange& change);
+void restart_feeds_after_data_loss(const PlannerFacts& facts, DirectoryChange& change);
 
 // Whether every range of the keyspace has switched to the feed with this id. The id 0 means no feed.
 bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64_t feed);

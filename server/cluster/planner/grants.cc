@@ -30,7 +30,7 @@ bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts
 }
 
 // Returns why the node cannot receive a replica now, or an empty string if it can.
-std::string why_no_destination(const NodeRecord& node, const PlannerFacts& facts) {
+std::string why_node_cannot_take_replica(const NodeRecord& node, const PlannerFacts& facts) {
   if (node.membership != Membership::kUp)
     return fmt::format("node {} is {}", node.id.value, to_string(node.membership));
   if (!facts.reaches(node.id)) return fmt::format("node {} does not answer", node.id.value);
@@ -142,7 +142,7 @@ class Grant {
 
   Result<void> check_destination(NodeId id) const {
     CAIRN_TRY(const NodeRecord node, member(id));
-    const std::string why = why_no_destination(node, facts_);
+    const std::string why = why_node_cannot_take_replica(node, facts_);
     return why.empty() ? Result<void>() : refusal("{}", why);
   }
 
@@ -256,7 +256,8 @@ class Grant {
     for (const auto& [id, row] : directory_.ranges()) {
       owned += !consensus::is_convergent(row.keyspace_id) && directory_.owner(id) == node.id ? 1 : 0;
       const auto can_lead = [&](const auto& other) {
-        return other.first != node.id && why_no_destination(directory_.nodes().at(other.first), facts_).empty();
+        return other.first != node.id &&
+               why_node_cannot_take_replica(directory_.nodes().at(other.first), facts_).empty();
       };
       if (row.replica_on(node.id).value != 0 && std::ranges::none_of(row.members, can_lead)) {
         return refusal("no other node can lead range {}", id.value);
@@ -367,7 +368,7 @@ std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts
     bool placed = row.members.size() > facts.directory->replication_factor(row.keyspace_id);
     for (const auto& [other, record] : facts.directory->nodes()) {
       if (std::ranges::find(row.members, other, &sharding::Members::value_type::first) != row.members.end()) continue;
-      const std::string why = why_no_destination(record, facts);
+      const std::string why = why_node_cannot_take_replica(record, facts);
       placed = placed || why.empty();
       reasons += (reasons.empty() ? "" : ", ") + why;
     }

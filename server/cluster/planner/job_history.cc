@@ -20,7 +20,7 @@ bool has_merged(const Directory& directory, RangeId range) {
 }  // namespace
 
 // Applies one change of the directory to a job that was running before it.
-void JobHistory::advance(Entry& entry, const Directory& directory) {
+void JobHistory::update_job_from_directory(Entry& entry, const Directory& directory) {
   Job& job = entry.job;
   const bool merges = job.kind == Job::Kind::kMerge;
   const sharding::RangeDescriptor* row = directory.find_range(job.range);
@@ -47,7 +47,7 @@ void JobHistory::advance(Entry& entry, const Directory& directory) {
 
 void JobHistory::observe(const Directory& directory) {
   for (auto entry = running_.begin(); entry != running_.end();) {
-    advance(entry->second, directory);
+    update_job_from_directory(entry->second, directory);
     if (entry->second.job.has_ended()) {
       record_ended(std::move(entry->second));
       entry = running_.erase(entry);
@@ -64,11 +64,11 @@ void JobHistory::observe(const Directory& directory) {
                        .by_operator = row.decision.by_operator && !row.order.fences,
                        .order = row.order};
   }
-  observe_nodes(directory);
+  track_cancelled_decommissions(directory);
 }
 
 // The directory itself shows a decommission that runs or has succeeded.
-void JobHistory::observe_nodes(const Directory& directory) {
+void JobHistory::track_cancelled_decommissions(const Directory& directory) {
   for (const auto& [id, record] : directory.nodes()) {
     if (record.leaves()) {
       if (!leaving_.insert(id).second) continue;

@@ -46,8 +46,8 @@ class JobHistory {
     sharding::RangeOrder order = {};
   };
 
-  static void advance(Entry& entry, const Directory& directory);
-  void observe_nodes(const Directory& directory);
+  static void update_job_from_directory(Entry& entry, const Directory& directory);
+  void track_cancelled_decommissions(const Directory& directory);
   void record_ended(Entry entry);
   template <class Test>
   const Entry* find_entry(const Test& test) const;

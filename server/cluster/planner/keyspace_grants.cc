@@ -421,7 +421,7 @@ void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeO
                          row.feed == directory.feed(row.keyspace_id);
     if (follows || directory.with_orders().contains(id)) continue;
     if (under_way++ >= kFenceOrdersMax) return;
-    edits.fence(row, wanted);
+    edits.order_keyspace_rules_update(row, wanted);
   }
 }
 
@@ -433,7 +433,7 @@ bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
   });
 }
 
-std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory) {
+std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const Directory& directory) {
   for (const auto& [id, record] : directory.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {
       if (rule.state == PrefixRule::State::kAsked || (!rule.active() && ranges_enforce_rules(directory, rule.from)))

@@ -45,7 +45,7 @@ void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeO
 // have its feed.
 bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
-std::optional<std::pair<KeyspaceId, PrefixRule>> rule_to_check(const Directory& directory);
+std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const Directory& directory);
 // Ends the search for a prefix rule. If a key was `found` in the old keyspace, the rule is dropped. Otherwise it gets
 // its next state.
 DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule,

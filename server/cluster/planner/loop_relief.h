@@ -21,7 +21,7 @@ class LoopRelief {
 
  private:
   enum class State : uint8_t { kWatches, kTries, kYields, kKeeps };
-  void become(State state, uint64_t load);
+  void enter_state(State state, uint64_t load);
 
   State state_ = State::kWatches;
   uint64_t load_ = 0;    // The load with which the present state began.

@@ -18,7 +18,7 @@ bool rejects_our_connections(const HealthView::Node& node) {
 }
 
 // A node that reaches nobody and is refused by several has the wrong secret itself.
-bool is_rejected_itself(const HealthView& view) {
+bool is_this_node_rejected_by_peers(const HealthView& view) {
   const auto is_peer_reached = [&](const HealthView::Node& node) { return node.id != view.self && node.reachable; };
   return std::ranges::count_if(view.nodes, rejects_our_connections) > 1 &&
          std::ranges::none_of(view.nodes, is_peer_reached);
@@ -44,8 +44,8 @@ constexpr const char* kBrokenHint =
     "Check the firewalls, the proxies and the MTU on the way: each node must be able to dial the peer port of each "
     "other one, and large packets must pass.";
 
-void add_rejections(const HealthView& view, std::vector<HealthMessage>& messages) {
-  if (is_rejected_itself(view)) {
+void add_handshake_rejection_messages(const HealthView& view, std::vector<HealthMessage>& messages) {
+  if (is_this_node_rejected_by_peers(view)) {
     messages.push_back({"node_rejects",
                         false,
                         fmt::format("the other nodes refuse the handshake of {}", view.name_of(view.self)),
@@ -165,14 +165,14 @@ std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) 
 
 std::vector<HealthMessage> network_messages(const HealthView& view) {
   std::vector<HealthMessage> messages;
-  add_rejections(view, messages);
+  add_handshake_rejection_messages(view, messages);
   for (const HealthView::Node& node : view.nodes) add_faulty_node(view, node, messages);
   add_faulty_links(view, messages);
   add_blocked_connections(view, messages);
   return messages;
 }
 
-bool explains_silence(const HealthView& view, const HealthView::Node& node) {
+bool network_fault_explains_silence(const HealthView& view, const HealthView::Node& node) {
   if (rejects_our_connections(node) || node.ailment != Ailment::kNone) return true;
   const HealthView::Node* self = view.find(view.self);
   if (self == nullptr || self->ailment == Ailment::kNone) return false;
@@ -200,7 +200,7 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
        nodes}};
 }
 
-std::vector<HealthMessage> outcome_messages(const HealthView& view) {
+std::vector<HealthMessage> command_failure_and_stall_messages(const HealthView& view) {
   std::vector<HealthMessage> messages;
   if (const auto nodes = nodes_with(view, &Outcomes::commands_fail); !nodes.empty()) {
     messages.push_back({"commands_fail", false,

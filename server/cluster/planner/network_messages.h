@@ -13,10 +13,10 @@ inline constexpr const char* kRejectedHint =
 // The messages about slow and cut-off nodes, refused handshakes, and faulty links. Pure.
 std::vector<HealthMessage> network_messages(const HealthView& view);
 // Whether one of those messages says why this node does not reach `node`.
-bool explains_silence(const HealthView& view, const HealthView::Node& node);
+bool network_fault_explains_silence(const HealthView& view, const HealthView::Node& node);
 // Says which nodes are on probation although no message blames them any more.
 std::vector<HealthMessage> probation_notes(const HealthView& view);
 // Returns the messages about failing commands and stalled commits. They describe symptoms, and name no faulty node.
-std::vector<HealthMessage> outcome_messages(const HealthView& view);
+std::vector<HealthMessage> command_failure_and_stall_messages(const HealthView& view);
 
 }  // namespace cairn::server

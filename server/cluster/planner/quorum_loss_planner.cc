@@ -246,7 +246,7 @@ bool QuorumLossPlanner::surviving_ranges_are_stable() const {
   return std::ranges::includes(led, followed);
 }
 
-DirectoryChange QuorumLossPlanner::next(const PlannerFacts& facts) {
+DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts) {
   std::erase_if(held_, [&](const auto& entry) { return facts.given_up->contains(entry.first); });
   for (const auto& [id, record] : facts.directory->nodes()) {
     if (!facts.given_up->contains(id) && !held_.contains(id) && !has_no_replica_yet(id, facts)) return {};

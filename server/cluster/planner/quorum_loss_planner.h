@@ -54,7 +54,7 @@ class QuorumLossPlanner {
   void told(NodeId node, std::vector<SurvivingReplica> replicas) { held_[node] = std::move(replicas); }
   // Rebuilds the rows of the ranges from what the survivors hold. An empty change means that it still waits for
   // survivors, or for their elections. Requires: recovery_is_due().
-  DirectoryChange next(const PlannerFacts& facts);
+  DirectoryChange plan_recovery_step(const PlannerFacts& facts);
 
  private:
   bool surviving_ranges_are_stable() const;

@@ -54,7 +54,8 @@ void RangeChangeOrders::split(const RangeDescriptor& row, uint32_t slot, const s
   put(std::move(next));
 }
 
-void RangeChangeOrders::fence(const RangeDescriptor& row, const std::vector<std::string>& prefixes) {
+void RangeChangeOrders::order_keyspace_rules_update(const RangeDescriptor& row,
+                                                    const std::vector<std::string>& prefixes) {
   RangeDescriptor next = sharding::order_fences(row, prefixes);
   const KnownIndexes& indexes = facts_.directory->indexes(row.keyspace_id);
   next.index_version = indexes.record.version;

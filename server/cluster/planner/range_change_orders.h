@@ -16,7 +16,7 @@ class RangeChangeOrders {
   // one.
   void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
   void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
-  void fence(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
+  void order_keyspace_rules_update(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
   // Orders a merge. If the right range is on other nodes, it first moves to those of the left one.
   void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
   void set_preferred_leader(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);

@@ -70,7 +70,8 @@ void assign_artificial_slots(sharding::RangeCondition& range, size_t place, bool
   if (range.hot_split != 0) range.hot_split = range.last_slot;
 }
 
-void add_conditions(const PlannerFacts& facts, KeyspaceId keyspace, std::vector<sharding::RangeCondition>& ranges) {
+void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keyspace,
+                                      std::vector<sharding::RangeCondition>& ranges) {
   const Directory& directory = *facts.directory;
   std::set<RangeId> awaited;  // The ranges to whose nodes a neighbour is moving in order to merge.
   for (const RangeId id : directory.with_orders()) awaited.insert(directory.find_range(id)->order.other);
@@ -119,7 +120,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(con
     const bool whole = is_default(id) ? facts.directory->whole()
                                       : record.sharding == Sharding::kWhole &&
                                             record.replication.protocol != consensus::Protocol::kSites;
-    add_conditions(
+    append_keyspace_range_conditions(
         facts, id,
         plans[whole ? first_whole.try_emplace(facts.directory->replication_factor(id), id).first->second : id]);
   }
@@ -169,7 +170,7 @@ bool holds_replicas(const Directory& directory, NodeId node) {
                              [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
-void update_nodes(const PlannerFacts& facts, DirectoryChange& change) {
+void plan_node_record_updates(const PlannerFacts& facts, DirectoryChange& change) {
   for (auto [id, record] : facts.directory->nodes()) {
     const PlannedNode& node = facts.node(id);
     if (record.leaves() && !facts.group0->configuration.is_voter(id) && !holds_replicas(*facts.directory, id)) {
@@ -198,7 +199,7 @@ void issue_order(const sharding::Order& order, const PlannerFacts& facts, RangeC
 }
 
 // A range of the first version has no mark rows once it has had a collection.
-bool marks_differ(uint64_t counter, uint64_t other) {
+bool only_one_uses_marked_versions(uint64_t counter, uint64_t other) {
   return counter != 0 && other != 0 && (counter >= kMarkedVersions) != (other >= kMarkedVersions);
 }
 }  // namespace
@@ -216,7 +217,7 @@ void RangeDirector::record_order_completion(const Request& report) {
 
 // Whether a move is complete. With consensus one report is enough. In an eventually consistent range each replica has
 // its own log, and reports separately that it has fetched the data.
-bool RangeDirector::has_moved(const PlannerFacts& facts, const RangeDescriptor& row) {
+bool RangeDirector::is_move_complete(const PlannerFacts& facts, const RangeDescriptor& row) {
   const auto& done = progress_of(row.id, row.serial).done;
   if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();
   const auto excused = [&](const auto& member) {
@@ -233,7 +234,7 @@ bool RangeDirector::waits_to_batch_moves(const PlannerFacts& facts) {
     const RangeDescriptor& row = *facts.directory->find_range(id);
     if (row.order.kind != OrderKind::kMove) continue;
     ++moves;
-    ended += has_moved(facts, row) ? 1 : 0;
+    ended += is_move_complete(facts, row) ? 1 : 0;
   }
   gathering_since_ = ended == 0 ? kNever : std::min(gathering_since_, facts.now);
   const bool gathers = ended != 0 && ended < moves && facts.now < gathering_since_ + facts.gather_moves_for;
@@ -247,7 +248,7 @@ void RangeDirector::complete_order(const PlannerFacts& facts, const RangeDescrip
     if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
     return;
   }
-  if (!has_moved(facts, row)) return;
+  if (!is_move_complete(facts, row)) return;
   if (row.order.kind == OrderKind::kSplit) {
     auto [left, right] = sharding::after_split(row);
     edits.put(std::move(left));
@@ -278,7 +279,7 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
     const storage::AppliedPosition &a = first.done.at(node), &b = second.done.at(node);
     last.index = std::max({last.index, a.index, CAIRN_PLANTED("merge-begins-too-low") ? a.index : b.index});
     last.term = std::max({last.term, a.term, b.term});
-    if (marks_differ(a.version_counter, b.version_counter))
+    if (only_one_uses_marked_versions(a.version_counter, b.version_counter))
       hindrance = "only one of the two has collections of the first format, so they cannot merge";
   }
   if (left.index_version != right.index_version) hindrance = "the two do not have the same indexes yet";
@@ -322,7 +323,7 @@ bool RangeDirector::plan_is_due(const PlannerFacts& facts, const std::vector<sha
   return true;
 }
 
-DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
+DirectoryChange RangeDirector::plan_range_changes(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
@@ -331,14 +332,14 @@ DirectoryChange RangeDirector::next(const PlannerFacts& facts) {
     const RangeDescriptor& row = *directory.find_range(id);
     if (!gathers || row.order.kind != OrderKind::kMove) complete_order(facts, row, edits);
   }
-  update_nodes(facts, edits.change);
+  plan_node_record_updates(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 
   sharding::ClusterFacts cluster{node_conditions(facts), {}};
   update_leader_eligibility(facts, cluster.nodes);
   if (!plan_is_due(facts, cluster.nodes)) return {};
   plan_removal_of_lost_nodes(directory, edits);
-  if (edits.change.empty()) renew_feeds(facts, edits.change);
+  if (edits.change.empty()) restart_feeds_after_data_loss(facts, edits.change);
   if (edits.change.empty()) propagate_keyspace_rules_to_ranges(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
   record_multi_slot_keyspaces(facts, edits.change);

@@ -18,7 +18,8 @@ class RangeChangeOrders;
 class RangeDirector {
  public:
   void record_order_completion(const Request& report);
-  DirectoryChange next(const PlannerFacts& facts);  // An empty change means that there is nothing to do now.
+  DirectoryChange plan_range_changes(
+      const PlannerFacts& facts);  // An empty change means that there is nothing to do now.
 
  private:
   struct Progress {
@@ -38,7 +39,7 @@ class RangeDirector {
     Instant confirmed_at = 0;  // The facts have last agreed with `may_lead` at this time.
   };
   void update_leader_eligibility(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes);
-  bool has_moved(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
+  bool is_move_complete(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
   bool waits_to_batch_moves(const PlannerFacts& facts);
   void complete_order(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
   void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,

@@ -153,8 +153,8 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
     links_.confirmed[link] = Ailment::kSlow;
   }
   update_probations(now, unfit_to_lead(now, found.living), views, first_probation);
-  add_crash_loops(now, views);
-  add_flapping_nodes(now, views, first_probation);
+  put_crash_loopers_on_probation(now, views);
+  put_flapping_nodes_on_probation(now, views, first_probation);
 }
 
 std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(Instant now) const {
@@ -268,7 +268,7 @@ void NetworkDiagnosis::update_probations(Instant now, const std::set<NodeId>& un
                 [&](const auto& entry) { return now > entry.second.ill_at + entry.second.length + kRelapseWithin; });
 }
 
-void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views) {
+void NetworkDiagnosis::put_crash_loopers_on_probation(Instant now, const std::map<NodeId, LinkView>& views) {
   restarting_.clear();
   for (const auto& [node, view] : views) {
     Life& life = lives_.try_emplace(node, Life{view.life}).first->second;
@@ -285,8 +285,8 @@ void NetworkDiagnosis::add_crash_loops(Instant now, const std::map<NodeId, LinkV
 
 // Each absence of a leader costs its clients an election. So a node is on probation if it disappears clearly more often
 // than most others. The probation doubles whenever it has ended before the next absence.
-void NetworkDiagnosis::add_flapping_nodes(Instant now, const std::map<NodeId, LinkView>& views,
-                                          Duration first_probation) {
+void NetworkDiagnosis::put_flapping_nodes_on_probation(Instant now, const std::map<NodeId, LinkView>& views,
+                                                       Duration first_probation) {
   const auto own = views.find(self_);
   const bool is_alone = own == views.end() || own->second.reaches.empty();  // Then this node is the absent one.
   const auto are_others_steadier = [&](const Life& life) {

@@ -111,8 +111,8 @@ class NetworkDiagnosis {
   std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
   void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views,
                          Duration first_probation);
-  void add_crash_loops(Instant now, const std::map<NodeId, LinkView>& views);
-  void add_flapping_nodes(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
+  void put_crash_loopers_on_probation(Instant now, const std::map<NodeId, LinkView>& views);
+  void put_flapping_nodes_on_probation(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
   DebouncedFaults<NodeId> nodes_;
   DebouncedFaults<Link> links_;

@@ -8,19 +8,19 @@ constexpr size_t kFirstBundleBytes = 2048;
 }  // namespace
 
 void FrameSender::send(NodeId to, std::string frame, bool large) {
-  close_bundles(to);
+  send_open_bundles(to);
   pass_to_transport(to, large ? choose_channel(to, Channel::kLarge) : Channel::kData, std::move(frame));
 }
 
 void FrameSender::send_bulk(NodeId to, std::string frame) {
-  close_bundles(to);
+  send_open_bundles(to);
   transport_.send(to, choose_channel(to, Channel::kBulk), std::move(frame));
   transport_.flush();
 }
 
 std::string& FrameSender::open_bundle(NodeId to, FrameKind kind) {
   const auto is_full_one = [&](const Bundle& bundle) { return bundle.to == to && bundle.kind == kind; };
-  if (std::ranges::any_of(bundles_, is_full_one)) close_bundles(to);
+  if (std::ranges::any_of(bundles_, is_full_one)) send_open_bundles(to);
   unflushed_ = true;
   std::string& bytes = bundles_.emplace_back(to, kind, std::string()).bytes;
   bytes.reserve(kFirstBundleBytes);
@@ -34,7 +34,7 @@ void FrameSender::drop_bundled_commands(NodeId to) {
 }
 
 void FrameSender::flush() {
-  while (!bundles_.empty()) close_bundles(bundles_.front().to);
+  while (!bundles_.empty()) send_open_bundles(bundles_.front().to);
   transport_.flush();
   unflushed_ = false;
 }
@@ -56,7 +56,7 @@ void FrameSender::pass_to_transport(NodeId to, Channel channel, std::string fram
 }
 
 // Sends the peer's open bundles. A bundle with a single frame is sent as that frame.
-void FrameSender::close_bundles(NodeId to) {
+void FrameSender::send_open_bundles(NodeId to) {
   constexpr size_t kHeadBytes = 1 + sizeof(uint16_t);
   for (;;) {
     const auto open = std::ranges::find(bundles_, to, &Bundle::to);

@@ -84,7 +84,7 @@ class FrameSender {
   };
 
   void pass_to_transport(NodeId to, Channel channel, std::string frame);
-  void close_bundles(NodeId to);
+  void send_open_bundles(NodeId to);
   uint64_t bundled_bytes(NodeId to) const;
   Channel choose_channel(NodeId to, Channel channel);
 

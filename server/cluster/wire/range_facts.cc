@@ -11,23 +11,23 @@ namespace {
 // follow. It is the id of the system range, which is never reported.
 constexpr RangeId kMixesFollow{0};
 
-bool has_clients(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }
+bool has_client_location(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }
 
 bool has_client_section(const RangeFactsFrame& frame) {
-  return frame.loop_is_full || std::ranges::any_of(frame.ranges, has_clients);
+  return frame.loop_is_full || std::ranges::any_of(frame.ranges, has_client_location);
 }
 
-void put_clients(std::string& out, const RangeFactsFrame& frame) {
+void encode_client_locations(std::string& out, const RangeFactsFrame& frame) {
   put_u8(out, frame.loop_is_full ? 1 : 0);
-  put_varint(out, static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_clients)));
-  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_clients)) {
+  put_varint(out, static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_client_location)));
+  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_client_location)) {
     put_varint(out, range.value);
     put_varint(out, facts.clients.node.value);
     put_bytes(out, facts.clients.zone);
   }
 }
 
-void get_clients(Decoder& in, RangeFactsFrame& frame) {
+void decode_client_locations(Decoder& in, RangeFactsFrame& frame) {
   frame.loop_is_full = in.u8() != 0;
   for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
     const auto facts = frame.ranges.find(in.number<RangeIdTag>());
@@ -36,7 +36,7 @@ void get_clients(Decoder& in, RangeFactsFrame& frame) {
   }
 }
 
-void put_mixes(std::string& out, const RangeFactsFrame& frame) {
+void encode_command_mixes(std::string& out, const RangeFactsFrame& frame) {
   const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
   const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
   if (mixes == 0 && frame.transactions.empty() && frame.machine.empty() && !has_client_section(frame)) return;
@@ -55,7 +55,7 @@ void put_mixes(std::string& out, const RangeFactsFrame& frame) {
   }
 }
 
-void get_mixes(Decoder& in, RangeFactsFrame& frame) {
+void decode_command_mixes(Decoder& in, RangeFactsFrame& frame) {
   for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
     const auto facts = frame.ranges.find(in.number<RangeIdTag>());
     if (facts == frame.ranges.end()) return void(in.fail());
@@ -82,9 +82,9 @@ std::string RangeFactsFrame::encode() const {
     put_varint(out, range.value);
     put_bytes(out, facts.middle);
   }
-  put_mixes(out, *this);
+  encode_command_mixes(out, *this);
   if (!machine.empty() || has_client_section(*this)) put_bytes(out, machine);
-  if (has_client_section(*this)) put_clients(out, *this);
+  if (has_client_section(*this)) encode_client_locations(out, *this);
   return out;
 }
 
@@ -101,9 +101,9 @@ std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
   while (in.ok() && !in.at_end()) {
     const RangeId range = in.number<RangeIdTag>();
     if (range == kMixesFollow) {
-      get_mixes(in, f);
+      decode_command_mixes(in, f);
       if (in.ok() && !in.at_end()) f.machine = in.bytes();
-      if (in.ok() && !in.at_end()) get_clients(in, f);
+      if (in.ok() && !in.at_end()) decode_client_locations(in, f);
       break;
     }
     const auto facts = f.ranges.find(range);

@@ -9,7 +9,7 @@
 namespace cairn::server::acl {
 namespace {
 
-Error refused_change(std::string why) { return {ErrorCode::kInUse, std::move(why)}; }
+Error access_change_error(std::string why) { return {ErrorCode::kInUse, std::move(why)}; }
 
 bool clients_need_no_login(const AccessSettings& access) {
   return lets_anybody_in(access.users, !access.node.requirepass.empty());
@@ -32,7 +32,7 @@ Result<void> check_defaults_keep_protection(const NodeLocks& before, const NodeL
   for (size_t i = 0; i < std::min(before.graded.size(), after.graded.size()); ++i) {
     const NodeLocks::Graded& lock = after.graded[i];
     if (lock.stated || lock.strength >= before.graded[i].strength) continue;
-    return refused_change(fmt::format(
+    return access_change_error(fmt::format(
         "`{}` is not in the file, and its default protects less than the present value. Write the value that is meant",
         lock.key));
   }
@@ -46,7 +46,7 @@ Result<void> check_ineffective_settings(const AccessSettings& before, const Acce
   const bool new_password = before.node.requirepass != after.node.requirepass ||
                             before.node.requirepass_second != after.node.requirepass_second;
   for (IdleSetting& idle : idle_settings(after)) {
-    if (std::ranges::count(intent.keys, idle.key) != 0) return refused_change(std::move(idle.text));
+    if (std::ranges::count(intent.keys, idle.key) != 0) return access_change_error(std::move(idle.text));
     if (std::ranges::count(known, idle.key, &IdleSetting::key) == 0 ||
         (new_password && idle.key.starts_with("requirepass")))
       remarks.push_back(std::move(idle.text));
@@ -99,11 +99,11 @@ Result<std::vector<std::string>> check_access_change(const AccessSettings& befor
   }
   if (admin_api_is_open(after) && !admin_api_is_open(before)) {
     if (!intent.may_open)
-      return refused_change("no user would keep a role, so the admin API would be open. Set admin.token first");
+      return access_change_error("no user would keep a role, so the admin API would be open. Set admin.token first");
     remarks.emplace_back("the admin API is now open: no user has a role, and admin.token is not set");
   }
   if (has_working_admin(before) && !has_working_admin(after)) {
-    return refused_change(
+    return access_change_error(
         "there would be roles, but neither an admin who can log in nor admin.token. An admin must be on, and have a "
         "password, a token that does not expire, or logins by certificate");
   }

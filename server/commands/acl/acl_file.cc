@@ -35,7 +35,7 @@ Words without_comment(Words words) {
 }
 
 // Redis reads quotes in its configuration, and takes them literally in an ACL file. But no rule begins with one.
-Result<Words> words_of_user(size_t number, std::string_view line, bool in_configuration) {
+Result<Words> split_user_line(size_t number, std::string_view line, bool in_configuration) {
   Words plain = without_comment(split_at_blanks(line));
   const auto is_quoted = [](const std::string& word) { return word.starts_with('"') || word.starts_with('\''); };
   if (!in_configuration && std::ranges::none_of(plain, is_quoted)) return plain;
@@ -136,7 +136,7 @@ Result<AclFile> AclFile::parse(std::string_view text) {
   if (first_other != 0 && !is_configuration) return line_error(first_other, kStrangeLine);
   std::map<std::string, size_t> seen;
   for (const size_t number : of_users) {
-    CAIRN_TRY(const Words words, words_of_user(number, all[number - 1], is_configuration));
+    CAIRN_TRY(const Words words, split_user_line(number, all[number - 1], is_configuration));
     if (words.size() < 2 || words[1].empty()) return line_error(number, "`user` needs a name");
     if (const auto [first, is_new] = seen.emplace(words[1], number); !is_new)
       return line_error(number, fmt::format("the user '{}' is in line {} already", words[1], first->second));

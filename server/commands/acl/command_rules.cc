@@ -13,7 +13,8 @@ constexpr std::string_view kUnknownName = "Unknown command or category name in A
 
 // A build below kForeignRulesLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
 Result<void> check_unimplemented_name_in_rule(std::string_view name, uint32_t level) {
-  if (!is_foreign_name(name, level < kDocumentsLevel || level == kStoredRules)) return rule_error(kUnknownName);
+  if (!is_unimplemented_command_name(name, level < kDocumentsLevel || level == kStoredRules))
+    return rule_error(kUnknownName);
   if (level >= kForeignRulesLevel) return {};
   return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
 }
@@ -48,14 +49,14 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)
         set(one, allowed);
     }
-  } else if (const Result<void> applied = apply_named(name, allowed, level); !applied) {
+  } else if (const Result<void> applied = apply_command_name_rule(name, allowed, level); !applied) {
     return applied;
   }
   append_and_simplify_rules(lower);
   return {};
 }
 
-Result<void> CommandRules::apply_named(std::string_view name, bool allowed, uint32_t level) {
+Result<void> CommandRules::apply_command_name_rule(std::string_view name, bool allowed, uint32_t level) {
   if (const CommandSpec* spec = find_command(name.substr(0, name.find('|')));
       spec != nullptr && spec->rule_level > level)
     return rule_error(level_too_low("This command in a rule", spec->rule_level));

@@ -39,7 +39,7 @@ class CommandRules {
 
  private:
   bool allows_first_argument(const Invocation& command) const;
-  Result<void> apply_named(std::string_view name, bool allowed, uint32_t level);
+  Result<void> apply_command_name_rule(std::string_view name, bool allowed, uint32_t level);
   void set(const Invocation& command, bool allowed);
   void append_and_simplify_rules(const std::string& rule);
 

@@ -32,7 +32,7 @@ bool any_word_of(std::string_view list, Predicate predicate) {
 
 }  // namespace
 
-bool is_foreign_name(std::string_view name, bool as_before_documents) {
+bool is_unimplemented_command_name(std::string_view name, bool as_before_documents) {
   const size_t bar = name.find('|');
   const std::string_view command = name.substr(0, bar);
   const std::string_view subcommand = bar == std::string_view::npos ? "" : name.substr(bar + 1);

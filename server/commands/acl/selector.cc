@@ -19,7 +19,9 @@ bool has_blank(std::string_view text) { return text.find_first_of({" \t\n\v\f\r\
 bool matches(std::string_view pattern, std::string_view name) {
   return name.empty() ? pattern.empty() : glob_matches(pattern, name);
 }
-Error too_many(std::string_view what) { return rule_error(fmt::format("more than {} {}", kPatternsMax, what)); }
+Error too_many_patterns_error(std::string_view what) {
+  return rule_error(fmt::format("more than {} {}", kPatternsMax, what));
+}
 }  // namespace
 
 std::string joined(const Words& words) { return fmt::format("{}", fmt::join(words, " ")); }
@@ -72,7 +74,7 @@ Result<void> Selector::add_keys(std::string_view rule) {
     known->need |= need;
     return {};
   }
-  if (keys_.size() == kPatternsMax) return too_many("key patterns");
+  if (keys_.size() == kPatternsMax) return too_many_patterns_error("key patterns");
   keys_.push_back({std::string(text), need, text.ends_with('*') && text.find_first_of("*?[\\") + 1 == text.size()});
   return {};
 }
@@ -85,7 +87,7 @@ Result<void> Selector::add_channels(std::string_view pattern) {
   }
   if (has_blank(pattern)) return rule_error();
   if (given_again(pattern) && allows_channel(pattern, true)) return {};
-  if (channels_.size() == kPatternsMax) return too_many("channel patterns");
+  if (channels_.size() == kPatternsMax) return too_many_patterns_error("channel patterns");
   channels_.emplace_back(pattern);
   return {};
 }
@@ -97,7 +99,7 @@ Result<void> Selector::set_databases(std::string_view list) {
     if (!parse_integer({part.begin(), part.end()}, number)) return rule_error();
     if (number < 0 || number > INT32_MAX) return rule_error("The provided database ID is out of range");
     numbers.insert(static_cast<uint32_t>(number));
-    if (numbers.size() > kPatternsMax) return too_many("databases");
+    if (numbers.size() > kPatternsMax) return too_many_patterns_error("databases");
   }
   if (numbers.empty()) return rule_error();
   databases_ = std::move(numbers);
@@ -127,7 +129,7 @@ bool Selector::allows_channel(std::string_view name, bool is_pattern) const {
          });
 }
 
-Words Selector::key_words() const {
+Words Selector::key_rule_words() const {
   if (all_keys_) return {"~*"};
   Words all;
   for (const KeyPattern& pattern : keys_) {
@@ -139,23 +141,23 @@ Words Selector::key_words() const {
   return all;
 }
 
-Words Selector::channel_words() const {
+Words Selector::channel_rule_words() const {
   if (all_channels_) return {"&*"};
   Words all;
   for (const std::string& pattern : channels_) all.push_back("&" + pattern);
   return all;
 }
 
-std::string Selector::database_word() const {
+std::string Selector::database_rule_word() const {
   if (!databases_) return {};
   return databases_->empty() ? "resetdbs" : fmt::format("db={}", fmt::join(*databases_, ","));
 }
 
 Words Selector::words() const {
-  Words all = key_words();
+  Words all = key_rule_words();
   if (!all_channels_) all.emplace_back("resetchannels");
-  std::ranges::move(channel_words(), std::back_inserter(all));
-  if (databases_) all.push_back(database_word());
+  std::ranges::move(channel_rule_words(), std::back_inserter(all));
+  if (databases_) all.push_back(database_rule_word());
   std::ranges::move(commands_.words(), std::back_inserter(all));
   return all;
 }

@@ -36,9 +36,9 @@ class Selector {
   void drop_database(uint32_t number);
 
   // The first three give parts of ACL GETUSER. words() gives all rules that turn a new selector into this one.
-  Words key_words() const;
-  Words channel_words() const;
-  std::string database_word() const;  // Empty: all databases are allowed.
+  Words key_rule_words() const;
+  Words channel_rule_words() const;
+  std::string database_rule_word() const;  // Empty: all databases are allowed.
   Words words() const;
 
  private:

@@ -78,7 +78,7 @@ Result<void> User::apply(Argv rules, uint32_t level) {
 
 Result<void> User::apply_one(std::string_view rule, uint32_t level) {
   if (rule.empty()) return {};
-  if (std::string_view("><#!").contains(rule.front())) return change_password(rule);
+  if (std::string_view("><#!").contains(rule.front())) return add_or_remove_password(rule);
   if (rule.starts_with('(')) return add_selector(rule.substr(1, rule.size() - 2), level);
   const std::string word = ascii_lower(rule);
   if (word == "on" || word == "off") {
@@ -99,7 +99,7 @@ Result<void> User::apply_one(std::string_view rule, uint32_t level) {
   return {};
 }
 
-Result<void> User::change_password(std::string_view rule) {
+Result<void> User::add_or_remove_password(std::string_view rule) {
   const bool adds = rule.front() == '>' || rule.front() == '#', clear = rule.front() == '>' || rule.front() == '<';
   const std::string hash = clear ? hash_of_secret(rule.substr(1)) : std::string(rule.substr(1));
   if (hash.size() != 64 || hash.find_first_not_of("0123456789abcdef") != std::string::npos)

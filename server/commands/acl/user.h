@@ -70,7 +70,7 @@ struct User {
 
  private:
   Result<void> apply_one(std::string_view rule, uint32_t level);
-  Result<void> change_password(std::string_view rule);
+  Result<void> add_or_remove_password(std::string_view rule);
   Result<void> add_selector(std::string_view rules, uint32_t level);
 };
 

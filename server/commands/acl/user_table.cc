@@ -139,7 +139,7 @@ void UserTable::drop_database(uint32_t number) {
   }
 }
 
-bool UserTable::follow_keyspaces(const std::map<uint32_t, KeyspaceId>& by_number) {
+bool UserTable::revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number) {
   for (const auto& [number, keyspace] : keyspaces_) {
     const auto now = by_number.find(number);
     if (now == by_number.end() || now->second != keyspace) drop_database(number);

@@ -41,7 +41,7 @@ class UserTable {
   // Keeps the `db=` rules tied to keyspaces, whose database numbers can be reused. The table notes which keyspace has
   // each named number, and removes the numbers of deleted keyspaces from all rules. Returns false if nothing has
   // changed.
-  bool follow_keyspaces(const std::map<uint32_t, KeyspaceId>& by_number);
+  bool revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number);
 
  private:
   void drop_database(uint32_t number);

@@ -10,7 +10,7 @@ namespace cairn::server {
 namespace {
 
 // It is compiled anew for the target of each caller. std::popcount() would be a call in a build without inlining.
-[[gnu::always_inline]] inline uint64_t count_in_words(std::string_view bytes) {
+[[gnu::always_inline]] inline uint64_t count_set_bits_by_word(std::string_view bytes) {
   constexpr size_t kWordBytes = sizeof(uint64_t), kStepBytes = 8 * kWordBytes;
   uint64_t count = 0;
   size_t at = 0;
@@ -24,7 +24,9 @@ namespace {
 }
 
 #if defined(__x86_64__)
-__attribute__((target("popcnt"))) uint64_t count_with_popcnt(std::string_view bytes) { return count_in_words(bytes); }
+__attribute__((target("popcnt"))) uint64_t count_with_popcnt(std::string_view bytes) {
+  return count_set_bits_by_word(bytes);
+}
 
 // A shuffle looks up the counts of 32 half bytes at once. The sums of one step fit into bytes.
 __attribute__((target("avx2,popcnt"))) uint64_t count_with_avx2(std::string_view bytes) {
@@ -42,13 +44,13 @@ __attribute__((target("avx2,popcnt"))) uint64_t count_with_avx2(std::string_view
     }
     totals += _mm256_sad_epu8(sums, zero);
   }
-  return static_cast<uint64_t>(totals[0] + totals[1] + totals[2] + totals[3]) + count_in_words(bytes);
+  return static_cast<uint64_t>(totals[0] + totals[1] + totals[2] + totals[3]) + count_set_bits_by_word(bytes);
 }
 #endif
 
 }  // namespace
 
-uint64_t count_set_bits_portably(std::string_view bytes) { return count_in_words(bytes); }
+uint64_t count_set_bits_portably(std::string_view bytes) { return count_set_bits_by_word(bytes); }
 
 uint64_t count_set_bits(std::string_view bytes) {
 #if defined(__x86_64__)

@@ -48,7 +48,7 @@ void combine_bytes(char* into, std::string_view piece, Combine combine) {
 
 // `piece` is folded into the bytes of `result` from `at` on, which has them. For kOne, `seen` has the bits of all
 // sources so far. For the operators behind it, `piece` is of the first source, and `result` has the union.
-void fold_piece(BitOp op, std::string& result, std::string& seen, size_t at, std::string_view piece) {
+void apply_bitop_to_piece(BitOp op, std::string& result, std::string& seen, size_t at, std::string_view piece) {
   char* into = result.data() + at;
   switch (op) {
     case BitOp::kAnd:
@@ -84,7 +84,7 @@ Answered fold_source_into_result(EvalContext& ctx, BitOp op, BitopResult& result
     while (offset >= range->offset + range->size) range_at += range++->size;
     const size_t at = range_at + offset - range->offset;
     fold_zeros(at);
-    fold_piece(op, result.bytes, seen, at, piece);
+    apply_bitop_to_piece(op, result.bytes, seen, at, piece);
     done = at + piece.size();
   });
   fold_zeros(result.bytes.size());
@@ -116,7 +116,7 @@ Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& res
 }
 
 // Sets `longest` to the length of the longest source. All missing rows are fetched together.
-Answered longest_source(EvalContext& ctx, Argv keys, size_t& longest) {
+Answered find_longest_source_length(EvalContext& ctx, Argv keys, size_t& longest) {
   const Asking asking(ctx);
   bool needs_rows = false;
   std::string_view error;
@@ -134,7 +134,7 @@ Answered longest_source(EvalContext& ctx, Argv keys, size_t& longest) {
 }
 
 // Adds the numbers of the blocks in which a source stores bytes.
-Answered add_stored_blocks(EvalContext& ctx, std::string_view source, std::set<uint64_t>& blocks) {
+Answered collect_stored_block_numbers(EvalContext& ctx, std::string_view source, std::set<uint64_t>& blocks) {
   KeyAccess key(ctx, source);
   if (const Answered answered = load_key(ctx, key)) return answered;
   const uint64_t stored = key.chunked() ? key.layout().stored_bytes_max() : key.text_size();
@@ -156,7 +156,7 @@ Answered initialize_bitop_result(EvalContext& ctx, BitOp op, Argv sources, size_
     if (op == BitOp::kNot) return fail(ctx, kTooDenseForBitop);
     std::set<uint64_t> blocks{(length - 1) / kBitopBlockBytes};  // The last block gives the result its length.
     for (const std::string_view source : sources_affecting_result(BitOp::kOr, sources)) {
-      if (const Answered answered = add_stored_blocks(ctx, source, blocks)) return answered;
+      if (const Answered answered = collect_stored_block_numbers(ctx, source, blocks)) return answered;
     }
     for (const uint64_t block : blocks) {
       const uint64_t offset = block * kBitopBlockBytes;
@@ -201,7 +201,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   // Loading the target now fetches its row together with those of the sources.
   const bool target_missing = KeyAccess(ctx, argv[2]).load() == KeyState::kNeedsRows;
   size_t longest = 0;
-  if (const Answered answered = longest_source(ctx, argv.subspan(3), longest)) return *answered;
+  if (const Answered answered = find_longest_source_length(ctx, argv.subspan(3), longest)) return *answered;
   if (target_missing) return EvalStatus::kNeedsRows;
 
   BitopResult result;

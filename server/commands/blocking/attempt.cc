@@ -101,7 +101,7 @@ std::optional<Attempt> Attempt::parse(Argv argv) {
   const CommandSpec* spec = argv.size() > 2 ? find_command(argv[2]) : nullptr;
   if (spec == nullptr || !arity_matches(spec->arity, argv.size() - 2)) return std::nullopt;
   const auto ticket = decode_ticket(argv[1]);
-  const auto wait = wait_of(*spec, argv.subspan(2));
+  const auto wait = parse_blocking_wait(*spec, argv.subspan(2));
   if (!ticket || !wait) return std::nullopt;
   return Attempt{*ticket, spec, argv.subspan(2), *wait};
 }

@@ -52,7 +52,7 @@ bool parse_creation(Call& call, OptionReader& options, Creation& creation) {
   return options.error().empty() || call.reject("ERR " + options.error());
 }
 
-void answer_truth(Call& call, bool truth) {
+void answer_boolean(Call& call, bool truth) {
   call.reply.proto() == 3 ? call.reply.raw(truth ? "#t\r\n" : "#f\r\n") : call.count(truth ? 1 : 0);
 }
 
@@ -65,7 +65,7 @@ void add_items(Call& call, Argv items, const Creation& creation, bool as_array) 
   for (const std::string_view item : items) {
     const Filter::Added added = filter.add(item);
     if (added != Filter::Added::kFull) {
-      answer_truth(call, added == Filter::Added::kNew);
+      answer_boolean(call, added == Filter::Added::kNew);
     } else {
       call.reply.error(filter.shape.expansion == 0 ? "ERR non scaling filter is full"
                                                    : "ERR the filter is full, and has 256 layers");
@@ -78,7 +78,7 @@ void look_up_items(Call& call, bool as_array) {
   Filter filter(call, call.argv[1]);
   if (!filter.usable()) return;
   if (as_array) call.reply.array(call.argv.size() - 2);
-  for (const std::string_view item : call.argv.subspan(2)) answer_truth(call, filter.contains(item));
+  for (const std::string_view item : call.argv.subspan(2)) answer_boolean(call, filter.contains(item));
 }
 
 uint64_t sum_of(const Filter& filter, uint64_t Layer::*member) {

@@ -28,7 +28,7 @@ double false_hit_rate(double mean, uint32_t hashes) {
 }
 
 // The rates of all layers add up to less than that of the filter: 1/2 + 1/6 + 1/12 + ... is 1.
-double rate_of_layer(const Shape& shape, size_t number) {
+double layer_error_rate(const Shape& shape, size_t number) {
   return shape.expansion == 0 ? shape.error_rate : shape.error_rate / static_cast<double>((number + 1) * (number + 2));
 }
 
@@ -113,7 +113,7 @@ std::optional<Shape> Shape::decode(std::string_view bytes) {
   return valid ? std::optional(std::move(shape)) : std::nullopt;
 }
 
-bool Shape::has_row(std::string_view name, std::string_view value) const {
+bool Shape::is_valid_block_row(std::string_view name, std::string_view value) const {
   if (name.size() != kRowNameBytes || name[0] != 'b' || value.size() != kBlockBytes) return false;
   const size_t number = static_cast<uint8_t>(name[1]);
   return number < layers.size() && get_big_u64(&name[2]) < layers[number].blocks;
@@ -128,7 +128,7 @@ Filter::Filter(Call& call, std::string_view key) : rows(call, key, Encoding::kBl
 
 void Filter::create(double error_rate, uint64_t capacity, uint64_t expansion) {
   shape = {error_rate, expansion};
-  shape.layers.push_back(Layer::sized_for(capacity, rate_of_layer(shape, 0)));
+  shape.layers.push_back(Layer::sized_for(capacity, layer_error_rate(shape, 0)));
   rows.count = 1;
   changed_ = true;
 }
@@ -151,7 +151,7 @@ Filter::Added Filter::add(std::string_view item) {
     constexpr uint64_t kWorkOfSizing = 500;
     if (!rows.call().spend(kWorkOfSizing)) return Added::kKnown;
     shape.layers.push_back(Layer::sized_for(std::min(last.capacity * shape.expansion, kLayerCapacityMax),
-                                            rate_of_layer(shape, shape.layers.size())));
+                                            layer_error_rate(shape, shape.layers.size())));
   }
   Probe probe(hash64(item), shape.layers.size() - 1, shape.layers.back());
   std::array<char, kBlockBytes> block{};

@@ -32,7 +32,7 @@ struct Shape {
   std::string encode() const;
   static std::optional<Shape> decode(std::string_view bytes);  // It accepts only shapes that a filter can have.
   // Whether a filter of this shape may have the row.
-  bool has_row(std::string_view name, std::string_view value) const;
+  bool is_valid_block_row(std::string_view name, std::string_view value) const;
 };
 
 class Filter {

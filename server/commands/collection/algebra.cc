@@ -47,7 +47,7 @@ class MemberCursor {
     piece_.reserve(rows_->count);
     visit_members(*rows_, [&](std::string_view member, std::string_view value) {
       piece_.push_back({member_row(member), std::string(value)});
-      return rows_->call().hold(member.size());
+      return rows_->call().reserve_memory(member.size());
     });
     std::ranges::sort(piece_, {}, &SourceRow::name);
     ended_ = true;
@@ -134,7 +134,7 @@ bool is_much_larger(const Collection& source, const Collection& driver) {
   return source.count / WorkBudget::kRow > driver.count;
 }
 
-void unite(std::deque<Collection>& sources, const CombinedVisit& visit) {
+void visit_union(std::deque<Collection>& sources, const CombinedVisit& visit) {
   std::vector<size_t> chosen;
   for (size_t i = 0; i < sources.size(); ++i) {
     if (sources[i].count > 0) chosen.push_back(i);
@@ -147,7 +147,7 @@ void unite(std::deque<Collection>& sources, const CombinedVisit& visit) {
   }
 }
 
-void subtract(std::deque<Collection>& sources, const CombinedVisit& visit) {
+void visit_difference(std::deque<Collection>& sources, const CombinedVisit& visit) {
   Collection& first = sources.front();
   std::vector<size_t> read, asked;
   for (size_t i = 1; i < sources.size(); ++i) {
@@ -172,7 +172,7 @@ void subtract(std::deque<Collection>& sources, const CombinedVisit& visit) {
 bool is_packed_set(Collection& source) { return source.packed() != nullptr && source.encoding() == Encoding::kSet; }
 
 // Iterates over the smallest source and looks its members up in the others, which bounds the number of lookups.
-void intersect(std::deque<Collection>& sources, const CombinedVisit& visit) {
+void visit_intersection(std::deque<Collection>& sources, const CombinedVisit& visit) {
   const auto smallest = std::ranges::min_element(sources, {}, &Collection::count);
   const auto driver = static_cast<size_t>(smallest - sources.begin());
   if (!smallest->call().expect(smallest->count * sources.size())) return;
@@ -203,9 +203,9 @@ void intersect(std::deque<Collection>& sources, const CombinedVisit& visit) {
 
 void combine(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit) {
   switch (algebra) {
-    case Algebra::kUnion: unite(sources, visit); break;
-    case Algebra::kDifference: subtract(sources, visit); break;
-    case Algebra::kIntersection: intersect(sources, visit); break;
+    case Algebra::kUnion: visit_union(sources, visit); break;
+    case Algebra::kDifference: visit_difference(sources, visit); break;
+    case Algebra::kIntersection: visit_intersection(sources, visit); break;
   }
 }
 

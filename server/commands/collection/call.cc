@@ -21,14 +21,14 @@ Call::Call(EvalContext& context, Argv arguments)
   ctx.rows.work.allow_arguments(argv.size());
 }
 
-bool Call::take(KeyState state) {
+bool Call::record_read_result(KeyState state) {
   if (state == KeyState::kNeedsRows) rows_missing();
   if (state == KeyState::kCorrupt) refuse(kCorruptRow);
   if (state == KeyState::kTooLong) refuse(kTooLongToRead);
   return ok();
 }
 
-bool Call::take(Answered answered) {
+bool Call::record_read_result(Answered answered) {
   if (answered == EvalStatus::kNeedsRows) rows_missing();
   if (answered) refuse(answered == EvalStatus::kRefused ? kReplyTooLong : kCorruptRow);
   return ok();
@@ -44,7 +44,7 @@ void Call::wrote_row() {
   }
 }
 
-bool Call::hold(size_t bytes) {
+bool Call::reserve_memory(size_t bytes) {
   constexpr size_t kOverhead = 32;
   held_bytes_ += bytes + kOverhead;
   if (held_bytes_ > kHeldBytesMax) refuse(kHoldsTooMuch);
@@ -52,7 +52,7 @@ bool Call::hold(size_t bytes) {
   return ok();
 }
 
-bool Call::timeout(size_t at) {
+bool Call::check_timeout_argument(size_t at) {
   uint64_t ms = 0;
   const std::string_view error = parse_timeout_seconds(argv[at], ms);
   return error.empty() || reject(error);
@@ -75,7 +75,7 @@ bool Call::integer(size_t at, int64_t& value, std::string_view error) {
   return parse_integer(argv[at], value) || reject(error);
 }
 
-bool Call::at_least(size_t at, int64_t least, int64_t& value, std::string_view error) {
+bool Call::integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error) {
   return (parse_integer(argv[at], value) && value >= least) || reject(error);
 }
 
@@ -85,13 +85,13 @@ bool Call::parse_negatable_integer(size_t at, int64_t& value) {
          reject("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
 }
 
-bool Call::item(std::string_view bytes) {
+bool Call::reply_bulk(std::string_view bytes) {
   if (!reply.has_room(bytes.size())) refuse(kReplyTooLong);
   if (ok()) reply.bulk(bytes);
   return ok();
 }
 
-void Call::close_array(size_t start, size_t items) {
+void Call::insert_array_header(size_t start, size_t items) {
   std::string header;
   RespWriter(header, reply.proto()).array(items);
   reply.buffer().insert(start, header);
@@ -116,16 +116,16 @@ std::optional<MultiPop> parse_multi_pop(Call& call, bool blocking, std::string_v
                                         std::string_view high_word) {
   int64_t keys = 0;
   const size_t keys_at = blocking ? 3 : 2;
-  if (!call.at_least(keys_at - 1, 1, keys, "ERR numkeys should be greater than 0")) return std::nullopt;
+  if (!call.integer_at_least(keys_at - 1, 1, keys, "ERR numkeys should be greater than 0")) return std::nullopt;
   size_t at = keys_at + static_cast<size_t>(keys);
   const auto end = parse_end(call, at++, low_word, high_word);
   if (!end) return std::nullopt;
   MultiPop pop{call.argv.subspan(keys_at, static_cast<size_t>(keys)), *end};
   if (call.is(at, "COUNT") && at + 1 < call.argv.size()) {
-    if (!call.at_least(at + 1, 1, pop.count, "ERR count should be greater than 0")) return std::nullopt;
+    if (!call.integer_at_least(at + 1, 1, pop.count, "ERR count should be greater than 0")) return std::nullopt;
     at += 2;
   }
-  if (at == call.argv.size()) return !blocking || call.timeout(1) ? std::optional(pop) : std::nullopt;
+  if (at == call.argv.size()) return !blocking || call.check_timeout_argument(1) ? std::optional(pop) : std::nullopt;
   call.reject(kSyntaxError);
   return std::nullopt;
 }

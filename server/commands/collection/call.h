@@ -28,14 +28,16 @@ class Call {
   void refuse(std::string_view error) {
     if (ok()) refusal_ = error;
   }
-  // Both take() record the result of KeyAccess or of a function built on it, and return ok().
-  bool take(KeyState state);
-  bool take(Answered answered);
+  // Both record_read_result() record the result of KeyAccess or of a function built on it, and return ok().
+  bool record_read_result(KeyState state);
+  bool record_read_result(Answered answered);
   // spend() and expect() draw on the WorkBudget. False: the command has to run again in the background.
-  [[gnu::always_inline]] bool spend(uint64_t units) { return ctx.rows.work.spend(units) || take(KeyState::kNeedsRows); }
-  bool expect(uint64_t units) { return ctx.rows.work.expect(units) || take(KeyState::kNeedsRows); }
+  [[gnu::always_inline]] bool spend(uint64_t units) {
+    return ctx.rows.work.spend(units) || record_read_result(KeyState::kNeedsRows);
+  }
+  bool expect(uint64_t units) { return ctx.rows.work.expect(units) || record_read_result(KeyState::kNeedsRows); }
   // Accounts for one more element of this size that the command keeps in memory. Returns ok().
-  bool hold(size_t bytes);
+  bool reserve_memory(size_t bytes);
   void wrote_row();  // Call it after each written row. It refuses the command when its effects become too large.
   EvalStatus finish();
 
@@ -45,16 +47,16 @@ class Call {
   bool is(size_t at, std::string_view word) const { return at < argv.size() && equals_ignoring_case(argv[at], word); }
   // The functions that parse an argument answer an error themselves if they return false.
   bool integer(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
-  bool at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
+  bool integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
   bool parse_negatable_integer(size_t at,
                                int64_t& value);  // Accepts every integer but the lowest, which cannot be negated.
-  bool timeout(size_t at);  // Checks a timeout in seconds. Only the connection's node needs its value.
+  bool check_timeout_argument(size_t at);  // Checks a timeout in seconds. Only the connection's node needs its value.
 
   void count(uint64_t number) { reply.integer(static_cast<int64_t>(number)); }
   // Appends an item to a reply that may grow without a bound. False: stop.
-  bool item(std::string_view bytes);
+  bool reply_bulk(std::string_view bytes);
   // Puts the header of an array in front of what was written since `start`.
-  void close_array(size_t start, size_t items);
+  void insert_array_header(size_t start, size_t items);
 
   EvalContext& ctx;
   RespWriter& reply;

@@ -20,7 +20,7 @@ constexpr uint64_t kPageGrowth = 4;
 constexpr uint64_t kPageBoundMax = uint64_t{1} << 40;
 }  // namespace
 
-Interval names_under(std::string_view prefix) {
+Interval interval_with_prefix(std::string_view prefix) {
   std::string behind(prefix.substr(0, prefix.find_last_not_of('\xff') + 1));
   ++behind.back();
   return {std::string(prefix), std::move(behind)};
@@ -34,7 +34,7 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
   write_raw(row_key_.data(), access.key_prefix());
   set_version(0);
   const KeyState state = access.load();
-  call.take(state);
+  call.record_read_result(state);
   if (state == KeyState::kFound) meta_ = access.meta();
   existed = exists();
   if (exists() && !wrong_type()) {
@@ -94,7 +94,7 @@ bool Collection::usable() { return call_.ok() && (!wrong_type() || call_.reject(
   return {row_key_.data(), prefix_bytes() + name.size()};
 }
 
-std::string_view Collection::keep(std::string_view bytes) {
+std::string_view Collection::copy_into_arena(std::string_view bytes) {
   char* const copy = static_cast<char*>(memory_.allocate(bytes.size(), 1));
   return {copy, bytes.copy(copy, bytes.size())};
 }
@@ -172,7 +172,7 @@ std::optional<std::string> Collection::name_at(const Interval& names, End from, 
 
 void Collection::put(std::string_view name, std::string_view value) {
   if (!exploded()) {
-    if (call_.spend(WorkBudget::kRow / 2)) inline_rows_.insert_or_assign(keep(name), keep(value));
+    if (call_.spend(WorkBudget::kRow / 2)) inline_rows_.insert_or_assign(copy_into_arena(name), copy_into_arena(value));
   } else if (call_.ok()) {
     call_.ctx.rows.put(row_key(name), value);
     call_.wrote_row();
@@ -190,7 +190,7 @@ void Collection::remove(std::string_view name) {
 
 void Collection::discard(std::string_view prefix) {
   if (!exploded()) {
-    inline_rows_.erase(inline_rows_.lower_bound(prefix), inline_rows_.lower_bound(names_under(prefix).to));
+    inline_rows_.erase(inline_rows_.lower_bound(prefix), inline_rows_.lower_bound(interval_with_prefix(prefix).to));
   } else if (call_.ok()) {
     call_.ctx.rows.remove_prefix(row_key(prefix));
     call_.wrote_row();

@@ -24,7 +24,7 @@ struct Interval {
 // The lowest name above `name`.
 inline std::string next_name(std::string_view name) { return std::string(name) + '\0'; }
 // All names that begin with `prefix`, which has a byte below 0xff.
-Interval names_under(std::string_view prefix);
+Interval interval_with_prefix(std::string_view prefix);
 
 // A sorted map from row names to values. The first byte of a name tells which part of the collection the row belongs
 // to. A small collection keeps the map in the key's meta row, and a large one has a row for each name. The code of
@@ -127,7 +127,7 @@ class Collection {
   std::string_view row_key(std::string_view name);
   std::string_view key_prefix() const { return {row_key_.data(), key_prefix_bytes_}; }
   size_t prefix_bytes() const { return key_prefix_bytes_ + 1 + sizeof version_; }
-  std::string_view keep(std::string_view bytes);
+  std::string_view copy_into_arena(std::string_view bytes);
 
   Call& call_;
   const std::string_view key_;

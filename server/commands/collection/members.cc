@@ -17,8 +17,8 @@ constexpr size_t kMemberAt = 5;  // The offset of the member in a row name, afte
 constexpr uint64_t kRepeatedMax = 1u << 20;
 constexpr uint64_t kHashEnd = uint64_t{1} << 32;
 
-std::string hash_bound(uint64_t hash) {
-  if (hash >= kHashEnd) return names_under(kMemberPart).to;
+std::string first_row_name_for_hash(uint64_t hash) {
+  if (hash >= kHashEnd) return interval_with_prefix(kMemberPart).to;
   std::string name(kMemberPart);
   put_big_u32(name, static_cast<uint32_t>(hash));
   return name;
@@ -47,7 +47,7 @@ size_t packed_value_bytes(const Collection& rows) { return rows.encoding() == En
 // Returns the number of items if the member is absent.
 size_t index_of_member(Collection& rows, const PackedItems& items, std::string_view member) {
   if (rows.encoding() == Encoding::kSet) {
-    const size_t index = packed_index(items, Encoding::kSet, member);
+    const size_t index = packed_lower_bound(items, Encoding::kSet, member);
     return index < items.size() && items[index] == member ? index : items.size();
   }
   constexpr size_t kItemsPerWorkUnit = 32;
@@ -75,9 +75,9 @@ void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_
   append_member_row(row_key, member);
 }
 std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
-Interval member_rows() { return names_under(kMemberPart); }
+Interval member_rows() { return interval_with_prefix(kMemberPart); }
 
-size_t packed_index(const PackedItems& items, Encoding encoding, std::string_view item) {
+size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::string_view item) {
   if (encoding == Encoding::kSet)
     return items.partition_point([&](std::string_view other) { return is_before_in_set(other, item); });
   return items.partition_point([&](std::string_view other) { return other < item; });
@@ -88,7 +88,7 @@ void pack_if_small(Collection& rows) {
   PackedItems items;
   visit_members(rows, [&](std::string_view member, std::string_view value) {
     const std::string item = std::string(value.substr(0, packed_value_bytes(rows))).append(member);
-    return items.insert(packed_index(items, rows.encoding(), item), item, rows.call().ctx.rows.packed_bytes_max);
+    return items.insert(packed_lower_bound(items, rows.encoding(), item), item, rows.call().ctx.rows.packed_bytes_max);
   });
   if (items.size() != rows.count || !rows.call().ok()) return;
   rows.clear_rows_for_rewrite();
@@ -129,7 +129,7 @@ std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count) {
   std::vector<uint64_t> places;
   std::unordered_map<uint64_t, uint64_t> moved;  // The positions that a partial Fisher-Yates shuffle has swapped.
   const auto at = [&](uint64_t i) { return moved.contains(i) ? moved[i] : i; };
-  for (uint64_t i = 0; i < wanted && call.spend(2) && call.hold(sizeof i); ++i) {
+  for (uint64_t i = 0; i < wanted && call.spend(2) && call.reserve_memory(sizeof i); ++i) {
     const uint64_t first = repeats ? 0 : i, drawn = first + call.ctx.rows.random() % (rows.count - first);
     places.push_back(at(drawn));
     if (!repeats && i + 1 < wanted) moved[drawn] = at(i);
@@ -176,14 +176,14 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
                                         : std::tie(a.value, a.name) < std::tie(b.value, b.name);
     });
   } else {
-    rows.scan({hash_bound(cursor), hash_bound(kHashEnd)}, {.expected = wanted + 1}, look);
+    rows.scan({first_row_name_for_hash(cursor), first_row_name_for_hash(kHashEnd)}, {.expected = wanted + 1}, look);
   }
   call.reply.array(2);
   call.reply.bulk(std::to_string(next));
   const bool with_values = text_of != nullptr && !options.names_only;
   call.reply.array(found.size() * (with_values ? 2 : 1));
   for (const Member& member : found) {
-    if (call.item(member.name) && with_values) call.item(text_of(member.value));
+    if (call.reply_bulk(member.name) && with_values) call.reply_bulk(text_of(member.value));
   }
 }
 

@@ -51,7 +51,7 @@ std::string_view parse_timeout_ms(std::string_view text, uint64_t& ms) {
   return number > kTimeoutMaxMs ? kHugeTimeout : "";
 }
 
-std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv) {
+std::optional<Wait> parse_blocking_wait(const CommandSpec& spec, Argv argv) {
   if ((spec.flags & kBlocking) == 0) return std::nullopt;
   Wait wait;
   const bool movable = spec.first_key == 0;

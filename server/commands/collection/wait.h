@@ -24,7 +24,7 @@ struct Wait {
 };
 
 // Returns nothing if the command does not block, or if its evaluator will answer an error.
-std::optional<Wait> wait_of(const CommandSpec& spec, Argv argv);
+std::optional<Wait> parse_blocking_wait(const CommandSpec& spec, Argv argv);
 // Returns the words of a blocking command, narrowed to one of the keys that it waits for.
 std::vector<std::string_view> narrow_command_to_key(const CommandSpec& spec, Argv argv, const Wait& wait, size_t key);
 

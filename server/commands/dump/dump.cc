@@ -37,16 +37,17 @@ class StreamNodes {
   void add(StreamId id, Argv fields) {
     if (entries_++ == 0) base_ = id;
     for (const uint64_t number : {uint64_t{0}, id.ms - base_.ms, id.sequence - base_.sequence, fields.size() / 2})
-      put_packed(items_, static_cast<int64_t>(number));
-    for (const std::string_view item : fields) put_packed(items_, item, shortest_);
-    put_packed(items_, std::ssize(fields) + 4);
+      put_listpack_item(items_, static_cast<int64_t>(number));
+    for (const std::string_view item : fields) put_listpack_item(items_, item, shortest_);
+    put_listpack_item(items_, std::ssize(fields) + 4);
     if (items_.size() >= kNodeBytes) end_node();
   }
   void end_node() {
     if (entries_ == 0) return;
     std::string head;
-    put_packed(head, std::exchange(entries_, 0));
-    for (int i = 0; i < 3; ++i) put_packed(head, int64_t{0});  // deleted entries, shared fields, the end of these
+    put_listpack_item(head, std::exchange(entries_, 0));
+    for (int i = 0; i < 3; ++i)
+      put_listpack_item(head, int64_t{0});  // deleted entries, shared fields, the end of these
     put_string(nodes_, id_row({}, base_));
     put_string(nodes_, listpack(head + std::exchange(items_, {})));
     ++count_;
@@ -71,7 +72,7 @@ class Dump {
 
   bool run() {
     KeyAccess key(call_.ctx, name_);
-    if (!call_.take(key.peek()) || !key.found()) return true;
+    if (!call_.record_read_result(key.peek()) || !key.found()) return true;
     expire_ms_ = key.meta().expire_ms;
     switch (key.meta().type()) {
       case ValueType::kString: text(key); break;
@@ -120,7 +121,7 @@ class Dump {
     if (place_.number > length) return call_.refuse(kCorruptRow);
     if (!begun()) put_length(begin(Type::kString), length);
     const size_t size = std::min(length - place_.number, length > kStringBytesMax ? kPartBytes : length);
-    call_.take(key.append_part(place_.number, size, out_));
+    call_.record_read_result(key.append_part(place_.number, size, out_));
     place_.number += size;
     stopped_ = place_.number < length;
   }
@@ -193,7 +194,7 @@ class Dump {
 
   void inline_hash(const KeyAccess& key) {
     Fields& fields = fields_scratch();
-    if (!call_.take(inline_fields(call_.ctx, key, fields))) return;
+    if (!call_.record_read_result(inline_fields(call_.ctx, key, fields))) return;
     put_length(begin(Type::kHash), fields.size());
     for (const HashField& field : fields) add_field(field.name, field.value, 0);
   }
@@ -223,12 +224,13 @@ class Dump {
     };
     std::vector<Field> fields;
     size_t bytes = 0;
-    call_.take(walk_elements(call_.ctx, key, first, [&](std::string_view name, const ElementValue& value) {
-      if (!has_room(name, bytes)) return false;
-      bytes += 1 + name.size() + value.size();
-      fields.push_back({std::string(name), std::string(value.whole), value});
-      return true;
-    }));
+    call_.record_read_result(
+        walk_elements(call_.ctx, key, first, [&](std::string_view name, const ElementValue& value) {
+          if (!has_room(name, bytes)) return false;
+          bytes += 1 + name.size() + value.size();
+          fields.push_back({std::string(name), std::string(value.whole), value});
+          return true;
+        }));
     if (!first && !stopped_ && fields.size() != key.meta().count) call_.refuse(kCorruptRow);
     if (!call_.ok()) return;
     for (Field& field : fields) {  // It asks for all missing rows together.
@@ -237,7 +239,8 @@ class Dump {
       std::string_view text;
       field.value.whole = field.whole;
       const bool due = expiry && *expiry != 0 && *expiry <= call_.ctx.rows.expiry_clock_ms();
-      if (!due && call_.take(element_text(call_.ctx, key.key_prefix(), key.meta().version, field.value, text)))
+      if (!due &&
+          call_.record_read_result(element_text(call_.ctx, key.key_prefix(), key.meta().version, field.value, text)))
         add_field(field.name, text, expiry.value_or(0));
     }
   }
@@ -358,14 +361,15 @@ bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlac
 namespace cairn::server {
 
 void run_dump(Call& call) {
-  if (KeyAccess key(call.ctx, call.argv[1]); !call.take(key.load()) || !key.found()) return call.reply.null();
+  if (KeyAccess key(call.ctx, call.argv[1]); !call.record_read_result(key.load()) || !key.found())
+    return call.reply.null();
   std::string out;
   rdb::DumpPlace place;
   if (!rdb::dump_value(call, call.argv[1], {rdb::kDialects[0], kReplyBytesMax}, place, out)) call.refuse(kReplyTooLong);
   if (!call.ok() || !call.spend(out.size() / 32)) return;
   const auto type = static_cast<rdb::Type>(out[0]);
   rdb::put_footer(out, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
-  call.item(out);
+  call.reply_bulk(out);
 }
 
 }  // namespace cairn::server

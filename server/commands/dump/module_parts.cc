@@ -8,7 +8,7 @@
 
 namespace cairn::server::rdb {
 
-std::string unreadable_module(uint64_t id) {
+std::string unreadable_module_text(uint64_t id) {
   const std::string name = module_name(id);
   const uint64_t version = id & kModuleVersionMask;
   const bool json = name == to_string(ValueType::kJson), series = name == to_string(ValueType::kSeries);
@@ -17,7 +17,7 @@ std::string unreadable_module(uint64_t id) {
   return fmt::format("{}{}{}", kModuleData, name, json || series ? fmt::format(" in version {}", version) : "");
 }
 
-void ModuleParts::read_mark() {
+void ModuleParts::read_next_opcode() {
   const uint64_t mark = in_.length();
   mark_ = in_.need(mark <= kModuleText) ? static_cast<ModuleMark>(mark) : kModuleEnd;
 }
@@ -25,14 +25,14 @@ void ModuleParts::read_mark() {
 uint64_t ModuleParts::number() {
   if (!need(mark_ == kModuleSigned || mark_ == kModuleUnsigned)) return 0;
   const uint64_t value = in_.length();
-  read_mark();
+  read_next_opcode();
   return value;
 }
 
 double ModuleParts::real() {
   if (!need(mark_ == kModuleDouble)) return 0;
   const auto value = std::bit_cast<double>(in_.u64());
-  read_mark();
+  read_next_opcode();
   return value;
 }
 
@@ -40,7 +40,7 @@ std::string ModuleParts::text() {
   if (!need(mark_ == kModuleText)) return {};
   const uint64_t long_texts = in_.long_texts();
   std::string value = in_.text(admit_);
-  read_mark();
+  read_next_opcode();
   need(in_.long_texts() == long_texts);
   return value;
 }
@@ -50,7 +50,7 @@ void ModuleParts::skip() {
   if (mark_ == kModuleSigned || mark_ == kModuleUnsigned) in_.length();
   if (mark_ == kModuleFloat || mark_ == kModuleDouble) in_.skip(mark_ == kModuleFloat ? sizeof(float) : sizeof(double));
   if (mark_ == kModuleText) in_.text(admit_);
-  read_mark();
+  read_next_opcode();
 }
 
 bool ModuleParts::finish() {

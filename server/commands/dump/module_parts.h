@@ -15,12 +15,12 @@ inline constexpr std::string_view kModuleData = "data of the module type ";
 
 // Returns what a value with this module id is, if Cairn cannot read it. Empty: it is a JSON document or a time series
 // in a known version.
-std::string unreadable_module(uint64_t id);
+std::string unreadable_module_text(uint64_t id);
 
 // Reads the parts that follow a module's id. After a part of an unexpected kind, every read gives zero or nothing.
 class ModuleParts {
  public:
-  explicit ModuleParts(Input& in, Admit admit = {}) : in_(in), admit_(std::move(admit)) { read_mark(); }
+  explicit ModuleParts(Input& in, Admit admit = {}) : in_(in), admit_(std::move(admit)) { read_next_opcode(); }
 
   bool ok() const { return fits_ && in_.ok(); }
   bool need(bool condition) { return (fits_ = fits_ && condition) && in_.ok(); }
@@ -34,7 +34,7 @@ class ModuleParts {
   bool finish();
 
  private:
-  void read_mark();
+  void read_next_opcode();
 
   Input& in_;
   const Admit admit_;

@@ -17,7 +17,7 @@ bool read_listpack_item(Decoder& in, const ItemSink& add) {
   if (first < 0xe0) return add(std::to_string(static_cast<int16_t>((first << 8 | in.u8()) << 3) / 8));  // 13 bits
   if (first < 0xf0) return add(in.raw(first % 16 << 8 | in.u8()));
   if (first == 0xf0) return add(in.raw(in.u32()));
-  return first <= 0xf4 && add(signed_text(in.raw(first == 0xf4 ? 8 : first - 0xef)));
+  return first <= 0xf4 && add(signed_integer_as_text(in.raw(first == 0xf4 ? 8 : first - 0xef)));
 }
 
 // An item ends with its length in groups of 7 bits, the highest first. Where the length fills its groups with ones,
@@ -37,7 +37,7 @@ bool read_ziplist_item(Decoder& in, const ItemSink& add) {
   if (first < 0xc0) return add(in.raw(std::byteswap(in.u32())));
   constexpr std::pair<size_t, size_t> kIntegerBytes[] = {{0xfe, 1}, {0xc0, 2}, {0xf0, 3}, {0xd0, 4}, {0xe0, 8}};
   for (const auto& [code, bytes] : kIntegerBytes) {
-    if (first == code) return add(signed_text(in.raw(bytes)));
+    if (first == code) return add(signed_integer_as_text(in.raw(bytes)));
   }
   return first > 0xf0 && first < 0xfe && add(std::to_string(first - 0xf1));
 }
@@ -49,7 +49,7 @@ size_t short_or_long_length(Decoder& in) {
 
 // Reads the item count, and then the items up to the end marker.
 template <class ReadItem>
-bool read_counted(Decoder& in, ReadItem read_item) {
+bool read_items_and_check_count(Decoder& in, ReadItem read_item) {
   const size_t announced = in.u16();
   size_t items = 0;
   for (; in.ok() && in.rest() != kEndMark; ++items) {
@@ -59,7 +59,7 @@ bool read_counted(Decoder& in, ReadItem read_item) {
 }
 }  // namespace
 
-std::string signed_text(std::string_view little_endian) {
+std::string signed_integer_as_text(std::string_view little_endian) {
   std::string bytes(little_endian);
   bytes.resize(sizeof(int64_t), !bytes.empty() && (bytes.back() & 0x80) != 0 ? '\xff' : '\0');
   return std::to_string(get_fixed<int64_t>(bytes.data()));
@@ -67,7 +67,7 @@ std::string signed_text(std::string_view little_endian) {
 
 bool read_listpack(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
-  return in.u32() == bytes.size() && read_counted(in, [&] {
+  return in.u32() == bytes.size() && read_items_and_check_count(in, [&] {
            const size_t before = in.remaining();
            return read_listpack_item(in, add) && skip_back_length(in, before - in.remaining());
          });
@@ -76,7 +76,7 @@ bool read_listpack(std::string_view bytes, const ItemSink& add) {
 bool read_ziplist(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
   const size_t size = in.u32(), last_item = in.u32();
-  return size == bytes.size() && last_item < size && read_counted(in, [&] {
+  return size == bytes.size() && last_item < size && read_items_and_check_count(in, [&] {
            short_or_long_length(in);  // Skips the length of the previous item.
            return read_ziplist_item(in, add);
          });
@@ -98,7 +98,7 @@ bool read_intset(std::string_view bytes, const ItemSink& add) {
   const size_t width = in.u32(), count = in.u32();
   if ((width != 2 && width != 4 && width != 8) || in.remaining() != width * count) return false;
   while (!in.at_end()) {
-    if (!add(signed_text(in.raw(width)))) return false;
+    if (!add(signed_integer_as_text(in.raw(width)))) return false;
   }
   return in.ok();
 }

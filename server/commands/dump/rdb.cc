@@ -23,7 +23,7 @@ constexpr auto kCrcTables = [] {
   return tables;
 }();
 
-void end_item(std::string& items, size_t start, bool shortest = false) {
+void append_listpack_back_length(std::string& items, size_t start, bool shortest = false) {
   const size_t length = items.size() - start, bytes = back_length_bytes(length, shortest);
   for (size_t i = bytes; i-- > 0;)
     put_u8(items, static_cast<uint8_t>((length >> 7 * i) % 128 + (i + 1 < bytes ? 128 : 0)));
@@ -95,7 +95,7 @@ size_t back_length_bytes(size_t length, bool shortest) {
   return size_t{1} + (length > 127) + (counted > 16383) + (counted > 2097151) + (counted > 268435455);
 }
 
-void put_packed(std::string& items, std::string_view bytes, bool shortest) {
+void put_listpack_item(std::string& items, std::string_view bytes, bool shortest) {
   const size_t start = items.size();
   if (bytes.size() < 1u << 6) {
     put_u8(items, static_cast<uint8_t>(0x80 | bytes.size()));
@@ -105,10 +105,10 @@ void put_packed(std::string& items, std::string_view bytes, bool shortest) {
     put_u8(items, 0xf0);
     put_u32(items, static_cast<uint32_t>(bytes.size()));
   }
-  end_item(items += bytes, start, shortest);
+  append_listpack_back_length(items += bytes, start, shortest);
 }
 
-void put_packed(std::string& items, int64_t number) {
+void put_listpack_item(std::string& items, int64_t number) {
   const size_t start = items.size();
   if (number >= 0 && number < 128) {
     put_u8(items, static_cast<uint8_t>(number));
@@ -116,7 +116,7 @@ void put_packed(std::string& items, int64_t number) {
     put_u8(items, 0xf4);
     put_fixed(items, number);
   }
-  end_item(items, start);
+  append_listpack_back_length(items, start);
 }
 
 std::string listpack(std::string_view items) {

@@ -42,7 +42,7 @@ enum class Type : uint8_t {
   kSeries = 200,  // Only Cairn has this type and the next.
   kBloom = 202,
 };
-// Only Cairn has these first bytes of a payload. See stream_end_payloads(), append_blocks_payload() and
+// Only Cairn has these first bytes of a payload. See stream_end_payloads(), payload_for_appending_blocks() and
 // document_end_payload().
 inline constexpr uint8_t kStreamEnd = 201, kAddition = 203, kDocumentEnd = 204;
 inline constexpr size_t kFooterBytes = 10;
@@ -73,9 +73,9 @@ enum ModuleMark : uint8_t { kModuleEnd, kModuleSigned, kModuleUnsigned, kModuleF
 // In these versions of its module, a document is one string of JSON text, or of CBOR.
 inline constexpr uint64_t kJsonAsText = 3, kJsonAsCbor = 4;
 
-// put_packed() appends one item of a listpack, and listpack() wraps the items.
-void put_packed(std::string& items, std::string_view bytes, bool shortest = false);
-void put_packed(std::string& items, int64_t number);
+// put_listpack_item() appends one item of a listpack, and listpack() wraps the items.
+void put_listpack_item(std::string& items, std::string_view bytes, bool shortest = false);
+void put_listpack_item(std::string& items, int64_t number);
 std::string listpack(std::string_view items);
 // Each item ends with its own length, in this many bytes. For 16,383 and 2,097,151 Redis 8.8 and Valkey 9.1 need the
 // `shortest` form, and older servers one byte more.

@@ -52,7 +52,7 @@ void Input::skip(uint64_t bytes) {
   ok_ = ok_ && bytes == 0;
 }
 
-uint64_t Input::length_from(uint64_t first) {
+uint64_t Input::read_length_after_first_byte(uint64_t first) {
   if (first < 0x40) return first;
   if (first < 0x80) return first % 64 << 8 | u8();
   need(first <= 0x81);
@@ -65,8 +65,9 @@ std::optional<uint64_t> Input::plain_text_length() {
 
 std::string Input::text(const Admit& admit) {
   const unsigned first = u8();
-  if (first >= kIntegerText && first < kCompressedText) return signed_text(raw(1u << (first - kIntegerText)));
-  const uint64_t stored = first == kCompressedText ? length() : length_from(first);
+  if (first >= kIntegerText && first < kCompressedText)
+    return signed_integer_as_text(raw(1u << (first - kIntegerText)));
+  const uint64_t stored = first == kCompressedText ? length() : read_length_after_first_byte(first);
   const uint64_t size = first == kCompressedText ? length() : stored;
   std::string out;
   if (size > text_bytes_max) {
@@ -85,13 +86,13 @@ uint64_t Input::checksum() {
   return checksum_;
 }
 
-void Input::keep(char first, size_t bytes_max) {
+void Input::start_capture(char first, size_t bytes_max) {
   checksum_consumed_bytes();
   kept_.assign(1, first);
   kept_max_ = bytes_max;
 }
 
-std::string_view Input::kept() {
+std::string_view Input::finish_capture() {
   checksum_consumed_bytes();
   kept_max_ = 0;
   return kept_;

@@ -34,7 +34,7 @@ class Input {
   uint8_t u8() { return fixed<uint8_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
-  uint64_t length() { return length_from(u8()); }
+  uint64_t length() { return read_length_after_first_byte(u8()); }
   // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty. `admit`
   // is asked before a compressed one is expanded.
   std::string text(const Admit& admit = {});
@@ -44,10 +44,10 @@ class Input {
   size_t text_bytes_max = kStringBytesMax;
 
   uint64_t checksum();  // Returns the checksum of all bytes that have been read.
-  // Starts recording the bytes that are read, after the byte `first`. kept() ends the recording and returns it, or
-  // nothing if it has exceeded `bytes_max`.
-  void keep(char first, size_t bytes_max);
-  std::string_view kept();
+  // Starts recording the bytes that are read, after the byte `first`. finish_capture() ends the recording and returns
+  // it, or nothing if it has exceeded `bytes_max`.
+  void start_capture(char first, size_t bytes_max);
+  std::string_view finish_capture();
 
  private:
   template <class T>
@@ -56,7 +56,7 @@ class Input {
     raw(sizeof value).copy(reinterpret_cast<char*>(&value), sizeof value);
     return value;
   }
-  uint64_t length_from(uint64_t first);
+  uint64_t read_length_after_first_byte(uint64_t first);
   bool refill();
   void checksum_consumed_bytes();
 

@@ -178,7 +178,7 @@ class ValueReader {
   void read_module() {
     const uint64_t id = length(), version = id & kModuleVersionMask;
     ModuleParts parts(in_, admit_);
-    value_.unsupported = unreadable_module(id);
+    value_.unsupported = unreadable_module_text(id);
     if (!value_.unsupported.empty()) return void(parts.finish());
     if (module_name(id) == to_string(ValueType::kJson)) return as(ValueType::kJson).read_document(parts, version);
     as(ValueType::kSeries);
@@ -246,7 +246,7 @@ class ValueReader {
     std::string previous;
     repeat([&] {
       const std::string name = text(), block = text();
-      need(name > previous && shape->has_row(name, block), kMalformedFilter);
+      need(name > previous && shape->is_valid_block_row(name, block), kMalformedFilter);
       add(previous = name);
       add(block);
       end_element(2);
@@ -447,7 +447,8 @@ Value read_pieces(Input& in, Type type, uint16_t version, const PieceOptions& cu
 }
 
 // Appends a stream without entries, which has the ids and counters of `stream`, and then the footer of the payload.
-static std::string end_payload(std::string out, const Value& stream, const std::map<std::string, StreamGroup>& groups) {
+static std::string finish_stream_metadata_payload(std::string out, const Value& stream,
+                                                  const std::map<std::string, StreamGroup>& groups) {
   put_u8(out, static_cast<uint8_t>(Type::kStream72));
   out.append(2, '\0');  // the number of nodes, and the length
   for (const StreamId id : {stream.last_id, kLowestId, stream.highest_deleted}) {
@@ -481,7 +482,9 @@ static std::string end_payload(std::string out, const Value& stream, const std::
   return out;
 }
 
-std::string groups_payload(const std::map<std::string, StreamGroup>& groups) { return end_payload({}, {}, groups); }
+std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
+  return finish_stream_metadata_payload({}, {}, groups);
+}
 
 std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max) {
   constexpr size_t kItemBytes = 64;  // The estimated size of a group, consumer or pending entry, without names.
@@ -489,7 +492,8 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
   std::map<std::string, StreamGroup> part;
   size_t bytes = 0;
   const auto end_part = [&] {
-    payloads.push_back(end_payload({static_cast<char>(kStreamEnd)}, stream, std::exchange(part, {})));
+    payloads.push_back(
+        finish_stream_metadata_payload({static_cast<char>(kStreamEnd)}, stream, std::exchange(part, {})));
     bytes = 0;
   };
   for (const auto& [name, group] : stream.groups) {
@@ -511,7 +515,7 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
   return payloads;
 }
 
-std::string append_blocks_payload(const Value& piece) {
+std::string payload_for_appending_blocks(const Value& piece) {
   std::string out(1, static_cast<char>(kAddition));
   if (piece.type == ValueType::kSeries) {
     put_u8(out, static_cast<uint8_t>(Type::kSeries));

@@ -81,7 +81,7 @@ std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_m
 
 // Returns a piece of a time series or a Bloom filter as a payload. RESTORE adds its blocks to the key, or makes the
 // key. Such payloads may come more than once. Those of a series come in the order of time.
-std::string append_blocks_payload(const Value& piece);
+std::string payload_for_appending_blocks(const Value& piece);
 // Returns the payload that makes a JSON document of a list whose elements are this many parts of its text.
 std::string document_end_payload(uint64_t parts);
 

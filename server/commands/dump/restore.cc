@@ -44,7 +44,7 @@ bool is_of_redis_time_series(std::string_view body) {
 }
 
 std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
-  auto dumped = series::check_dumped(call, bytes);
+  auto dumped = series::parse_dumped_series(call, bytes);
   if (!dumped) return std::nullopt;
   rdb::Value value;
   value.type = ValueType::kSeries;
@@ -55,7 +55,7 @@ std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
 bool begins_with(std::string_view payload, uint8_t first) { return payload.starts_with(static_cast<char>(first)); }
 
 // Reads the list whose elements are the parts of a document's text.
-std::optional<rdb::Value> join_document(Call& call, std::string_view end) {
+std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string_view end) {
   rdb::Input in(end);
   const uint64_t parts = in.length();
   List list(call, call.argv[1]);
@@ -68,7 +68,7 @@ std::optional<rdb::Value> join_document(Call& call, std::string_view end) {
   list.walk_from({}, [&](std::string_view /*row*/, std::string_view part) {
     if (text.size() + part.size() > kReplyBytesMax) call.refuse(json::kTooLarge);
     if (call.ok()) text += part;
-    return call.hold(part.size());
+    return call.reserve_memory(part.size());
   });
   Result<json::Parsed> parsed = call.ok() ? json::value_argument(call, text) : Error{};
   if (!parsed && call.ok()) call.reject(parsed.error().message);
@@ -88,14 +88,15 @@ std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
     call.reject("ERR DUMP payload version or checksum are wrong");
     return std::nullopt;
   }
-  if (begins_with(checked->body, rdb::kDocumentEnd)) return join_document(call, checked->body.substr(1));
+  if (begins_with(checked->body, rdb::kDocumentEnd))
+    return parse_document_from_list_parts(call, checked->body.substr(1));
   const bool marked = begins_with(checked->body, rdb::kStreamEnd) || begins_with(checked->body, rdb::kAddition);
   const std::string_view body = checked->body.substr(marked ? 1 : 0);
   if (body.starts_with(static_cast<char>(rdb::Type::kSeries))) return read_series(call, body.substr(1));
   // The size of such a payload does not tell how many samples it has.
   if (is_of_redis_time_series(body) && !call.expect(WorkBudget::kBackground)) return std::nullopt;
   auto value = rdb::read_value(body, checked->version, [&](size_t bytes) {
-    return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.hold(bytes));
+    return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.reserve_memory(bytes));
   });
   if (!value) {
     call.reject("ERR Bad data format: " + value.error());
@@ -115,11 +116,11 @@ void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   }
   call.wrote_row();
   KeyAccess key(call.ctx, call.argv[1]);
-  if (expire_ms != 0 && call.take(key.load()) && key.found()) key.set_expiry(expire_ms);
+  if (expire_ms != 0 && call.record_read_result(key.load()) && key.found()) key.set_expiry(expire_ms);
 }
 
 // Consumers and deliveries that the stream has already stay as they are.
-void restore_stream_end(Stream& stream, const rdb::Value& value) {
+void restore_stream_ids_and_groups(Stream& stream, const rdb::Value& value) {
   stream.set_last_id(value.last_id);
   stream.highest_deleted = value.highest_deleted;
   stream.added = value.added;
@@ -145,20 +146,20 @@ void restore_stream(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   size_t at = 0;
   for (const auto& [id, count] : value.entries)
     stream.append(id, Argv(items).subspan(std::exchange(at, at + count), count));
-  restore_stream_end(stream, value);
+  restore_stream_ids_and_groups(stream, value);
   stream.rows.expire_ms = expire_ms;
   stream.save();
 }
 
 // The stream keeps its entries and its expiry.
-void extend_stream(Call& call, const rdb::Value& value) {
+void restore_metadata_into_existing_stream(Call& call, const rdb::Value& value) {
   if (value.type != ValueType::kStream || !value.entries.empty())
     return call.reply.error("ERR Bad data format: the end of a stream has only ids and groups");
   Stream stream(call, call.argv[1]);
   if (!stream.usable()) return;
   if (stream.newest_entry() > value.last_id)
     return call.reply.error("ERR Bad data format: the last id of the stream does not fit its entries");
-  restore_stream_end(stream, value);
+  restore_stream_ids_and_groups(stream, value);
   stream.save();
   notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
   call.reply.ok();
@@ -242,7 +243,7 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
 void run_restore(Call& call) {
   RestoreOptions options;
   KeyAccess key(call.ctx, call.argv[1]);
-  if (!parse_restore_options(call, options) || !call.take(key.load())) return;
+  if (!parse_restore_options(call, options) || !call.record_read_result(key.load())) return;
   if (key.found() && !options.replace) return call.reply.error("BUSYKEY Target key name already exists.");
   int64_t ttl = 0;
   if (!call.integer(2, ttl)) return;
@@ -252,7 +253,7 @@ void run_restore(Call& call) {
   const bool adds = begins_with(call.argv[3], rdb::kAddition);
   const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
   if (of_documents_level && !allows_option(call.ctx, kRestoreInPartsLevel, "the type of this payload")) return;
-  if (begins_with(call.argv[3], rdb::kStreamEnd)) return extend_stream(call, *value);
+  if (begins_with(call.argv[3], rdb::kStreamEnd)) return restore_metadata_into_existing_stream(call, *value);
   if (adds && value->type != ValueType::kSeries && value->type != ValueType::kBloom)
     return call.reply.error("ERR Bad data format: only a time series and a Bloom filter take more blocks");
   if (adds && key.found()) return add_blocks(call, *value);

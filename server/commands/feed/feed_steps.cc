@@ -38,7 +38,7 @@ EvalStatus evaluate_take_queue_page(EvalContext& ctx, Argv argv) {
   Decoder in(argv[2]);
   const uint64_t feed = in.varint(), generation = in.varint(), after = in.varint();
   if (!in.ok() || ctx.rows.leader == nullptr) return fail(ctx, kMalformedBatch);
-  const std::string prefix = queue_rows(ctx.rows.range->keyspace_id, feed, {generation, std::string(argv[1])});
+  const std::string prefix = queue_row_prefix(ctx.rows.range->keyspace_id, feed, {generation, std::string(argv[1])});
   std::string rows(1, '\0');
   const auto take = [&](std::string_view row_key, std::string_view value) {
     put_varint(rows, get_big_u64(&row_key[prefix.size()]));
@@ -217,15 +217,15 @@ QueueName queue_of(const sharding::RangeDescriptor& range) {
   return {range.generation, std::string(ImportStep::key_of_slot(static_cast<uint16_t>(range.first_slot)))};
 }
 
-std::string queue_rows(KeyspaceId keyspace, uint64_t feed, const QueueName& queue) {
+std::string queue_row_prefix(KeyspaceId keyspace, uint64_t feed, const QueueName& queue) {
   return numbered_row(numbered_row(feed_row_prefix(keyspace, queue.anchor, FeedRow::kQueue), feed), queue.generation);
 }
 
-std::string state_row(KeyspaceId keyspace, std::string_view anchor) {
+std::string feed_state_row_key(KeyspaceId keyspace, std::string_view anchor) {
   return feed_row_prefix(keyspace, anchor, FeedRow::kState);
 }
 
-std::string row_head(uint64_t time_ms) {
+std::string feed_row_header(uint64_t time_ms) {
   std::string row(1, kRowFormat);
   put_u64(row, time_ms);
   return row;

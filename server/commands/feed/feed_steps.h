@@ -20,11 +20,11 @@ struct QueueName {
 QueueName queue_of(const sharding::RangeDescriptor& range);
 
 // What the rows of a queue begin with. A number of 8 bytes follows, which rises in the order of the log.
-std::string queue_rows(KeyspaceId keyspace, uint64_t feed, const QueueName& queue);
-std::string state_row(KeyspaceId keyspace, std::string_view anchor);  // A FeedQueue keeps its state there.
+std::string queue_row_prefix(KeyspaceId keyspace, uint64_t feed, const QueueName& queue);
+std::string feed_state_row_key(KeyspaceId keyspace, std::string_view anchor);  // A FeedQueue keeps its state there.
 
 // The value of a queue's row is this head, and then events.
-std::string row_head(uint64_t time_ms);
+std::string feed_row_header(uint64_t time_ms);
 void append_event(std::string& row, std::string_view event, std::string_view key, uint8_t database);
 void append_gap(std::string& row, std::string_view reason);
 

@@ -14,13 +14,13 @@ std::string_view string_encoding(Call& call, KeyAccess& key) {
   int64_t number = 0;
   if (key.text_size() > kEmbeddedStringMax) return "raw";
   std::string_view text;
-  return call.take(key.read_text(text)) && parse_integer(text, number) ? "int" : "embstr";
+  return call.record_read_result(key.read_text(text)) && parse_integer(text, number) ? "int" : "embstr";
 }
 
 bool is_packed_hash(Call& call, KeyAccess& key) {
   if (key.meta().count > kPackedFieldsMax || key.meta().long_values) return false;
   size_t longest = 0;
-  call.take(visit_fields(
+  call.record_read_result(visit_fields(
       call.ctx, key, Values::kSkip, [](size_t) {},
       [&](std::string_view name, std::string_view value) {
         longest = std::max({longest, name.size(), value.size()});
@@ -66,7 +66,7 @@ void run_object(Call& call) {
   if (call.is(1, "HELP")) return answer_help(*find_command("OBJECT"), call.reply);
   const Asking asking(call.ctx, false);  // Redis sends no `keymiss` for it
   KeyAccess key(call.ctx, call.argv[2]);
-  if (!call.take(key.load()) || !key.found()) return call.reply.null();
+  if (!call.record_read_result(key.load()) || !key.found()) return call.reply.null();
   if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));
   if (call.is(1, "REFCOUNT")) return call.count(1);
   answer_idletime_or_freq(call, call.is(1, "FREQ"));

@@ -30,14 +30,14 @@ class Sort {
     std::vector<std::optional<std::string>> results;
     for (const Element& element :
          std::span(elements_).subspan(static_cast<size_t>(first), static_cast<size_t>(count))) {
-      for (size_t i = 0; i < gets_.size() && (call_.hold(element.name.size()) || names_further_rows()); ++i) {
+      for (size_t i = 0; i < gets_.size() && (call_.reserve_memory(element.name.size()) || names_further_rows()); ++i) {
         std::optional<std::string> result = look_up(gets_[i], element.name);
         if (call_.ok()) results.push_back(std::move(result));
       }
     }
     if (target_) return store(*target_, results);
     call_.reply.array(results.size());
-    for (const auto& result : results) result ? void(call_.item(*result)) : call_.reply.null();
+    for (const auto& result : results) result ? void(call_.reply_bulk(*result)) : call_.reply.null();
   }
 
  private:
@@ -75,7 +75,7 @@ class Sort {
     const Asking asking(call_.ctx);
     const auto add = [&](std::string_view name) {
       elements_.push_back({std::string(name)});
-      return call_.spend(WorkBudget::kRow) && call_.hold(sizeof(Element) + 2 * name.size());
+      return call_.spend(WorkBudget::kRow) && call_.reserve_memory(sizeof(Element) + 2 * name.size());
     };
     const End from = descending_ && !sorted_ ? End::kHigh : End::kLow;
     if (List list(call_, call_.argv[1]); !list.rows().wrong_type()) {
@@ -146,24 +146,25 @@ class Sort {
     lacks_rows_ = lacks_rows_ || (rows.across_ranges && was_ok && !call_.ok());
     // Move to a background thread. On the event loop, the command would restart for every key that it fetches.
     if (!call_.ok() && !lacks_rows_) call_.expect(WorkBudget::kBackground);
-    return text && call_.hold(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
+    return text && call_.reserve_memory(text->size()) ? std::optional<std::string>(*text) : std::nullopt;
   }
 
   std::optional<std::string_view> read_value(const std::string& name, std::string_view field) {
     KeyAccess key(call_.ctx, name);
     std::optional<std::string_view> text;
     const KeyState state = key.peek();
-    if (!call_.take(state) && (!lacks_rows_ || state != KeyState::kFound)) return text;
+    if (!call_.record_read_result(state) && (!lacks_rows_ || state != KeyState::kFound)) return text;
     if (!key.found()) {
       notify(call_.ctx, kKeyMissEvent, "keymiss", name);
       return text;
     }
     if (field.empty() && key.meta().type() == ValueType::kString)
-      call_.take(key.read_part(0, key.text_size(), text.emplace()));
+      call_.record_read_result(key.read_part(0, key.text_size(), text.emplace()));
     if (field.empty() || key.meta().type() != ValueType::kHash) return text;
     const auto expiry = FieldExpiries(call_.ctx, key).find(field);
     if (!expiry) call_.rows_missing();
-    if (expiry == 0u || expiry > call_.ctx.rows.expired_by_ms()) call_.take(find_text(call_.ctx, key, field, text));
+    if (expiry == 0u || expiry > call_.ctx.rows.expired_by_ms())
+      call_.record_read_result(find_text(call_.ctx, key, field, text));
     return text;
   }
 

@@ -186,7 +186,7 @@ class GeoSearch {
           return false;
         if (!meters) return true;
         found_.push_back({std::string(key), *meters / unit_});
-        return call_.spend(WorkBudget::kRow) && call_.hold(key.size()) && wants_more();
+        return call_.spend(WorkBudget::kRow) && call_.reserve_memory(key.size()) && wants_more();
       });
     }
   }
@@ -195,7 +195,7 @@ class GeoSearch {
     call_.reply.array(found_.size());
     for (const Place& place : found_) {
       if (extras() > 0) call_.reply.array(1 + extras());
-      if (!call_.item(member_of(place.key))) return;
+      if (!call_.reply_bulk(member_of(place.key))) return;
       if (with_distance_) write_distance(call_.reply, place.distance);
       if (with_score_) call_.reply.integer(static_cast<int64_t>(score_of(place.key)));
       if (with_point_) write_point(call_.reply, GeoPoint::of_score(score_of(place.key)));

@@ -42,7 +42,7 @@ uint32_t from_even_bits(uint64_t bits) {
 
 uint64_t interleave(uint32_t column, uint32_t row) { return to_even_bits(column) << 1 | to_even_bits(row); }
 
-double meters_north(GeoPoint a, GeoPoint b) {
+double latitude_distance_meters(GeoPoint a, GeoPoint b) {
   return kEarthRadius * std::fabs(b.latitude * kRadiansPerDegree - a.latitude * kRadiansPerDegree);
 }
 
@@ -67,7 +67,7 @@ struct Extent {
 };
 
 // Cells are at least about as wide as the radius. They narrow towards the poles.
-int bits_for(double radius, double latitude) {
+int geohash_bits_for_radius(double radius, double latitude) {
   int bits = -1 - (std::fabs(latitude) > 66) - (std::fabs(latitude) > 80);
   for (; radius < kHalfEquator && bits < kBits; ++bits) radius *= 2;
   return std::max(bits, 1);
@@ -132,7 +132,7 @@ std::string GeoPoint::geohash() const {
 // The haversine formula.
 double GeoPoint::meters_to(GeoPoint other) const {
   const double east = std::sin((other.longitude * kRadiansPerDegree - longitude * kRadiansPerDegree) / 2);
-  if (east == 0) return meters_north(*this, other);
+  if (east == 0) return latitude_distance_meters(*this, other);
   const double from = latitude * kRadiansPerDegree, to = other.latitude * kRadiansPerDegree,
                north = std::sin((to - from) / 2);
   return 2 * kEarthRadius *
@@ -155,7 +155,7 @@ GeoArea GeoArea::polygon(std::vector<GeoPoint> vertices) {
 std::optional<double> GeoArea::meters_to(GeoPoint point) const {
   if (!vertices.empty())
     return polygon_contains(vertices, point) ? std::optional(center.meters_to(point)) : std::nullopt;
-  if (meters_north(center, point) > half_height) return std::nullopt;
+  if (latitude_distance_meters(center, point) > half_height) return std::nullopt;
   if (box && point.meters_to({center.longitude, point.latitude}) > half_width) return std::nullopt;
   const double meters = center.meters_to(point);
   return box || meters <= half_width ? std::optional(meters) : std::nullopt;
@@ -167,8 +167,8 @@ std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
   const double narrowest = std::cos((std::fabs(center.latitude) + rows.reach) * kRadiansPerDegree);
   const Extent columns{kLongitude, center.longitude, half_width / kEarthRadius / narrowest / kRadiansPerDegree};
   // std::hypot would make the binary need glibc 2.35.
-  int bits =
-      bits_for(box ? std::sqrt(half_width * half_width + half_height * half_height) : half_width, center.latitude);
+  int bits = geohash_bits_for_radius(box ? std::sqrt(half_width * half_width + half_height * half_height) : half_width,
+                                     center.latitude);
   if (bits > 1 && !(rows.within_neighbours(bits) && columns.within_neighbours(bits))) --bits;
   const double width = std::ldexp(1, 2 * (kBits - bits));
   // Unsorted answers, and COUNT ANY, follow this order.

@@ -74,7 +74,7 @@ bool has_long_field_value(const EvalContext& ctx, const MetaRow& hash, Argv pair
   return false;
 }
 
-Answered set_exploded(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
+Answered set_fields_stored_as_rows(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
   MetaRow hash = key.meta();
   // An earlier release may have moved the hash here without making the range skip the versions of its fields.
   bool needs_rows = hash.long_values && has_long_field_value(ctx, hash, pairs) &&
@@ -99,7 +99,7 @@ Answered set_exploded(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& add
   return std::nullopt;
 }
 
-void merge_few(Fields& fields, Argv pairs) {
+void merge_fields_by_linear_search(Fields& fields, Argv pairs) {
   for (size_t i = 0; i < pairs.size(); i += 2) {
     const auto found = find_field(fields, pairs[i]);
     if (found != fields.end()) {
@@ -112,7 +112,7 @@ void merge_few(Fields& fields, Argv pairs) {
 
 // Merges by sorting, because a linear search for each field would be too slow. The order is that of the rows: by the
 // hash of the name.
-void merge_many(Fields& fields, Argv pairs) {
+void merge_fields_by_sorting(Fields& fields, Argv pairs) {
   for (size_t i = 0; i < pairs.size(); i += 2) fields.push_back({pairs[i], pairs[i + 1], i + 1});
   for (Field& field : fields) field.order |= uint64_t{hash32(field.name)} << 32;
   std::sort(fields.begin(), fields.end(), [](const Field& a, const Field& b) {
@@ -130,7 +130,7 @@ void merge_many(Fields& fields, Argv pairs) {
   fields.resize(kept);
 }
 
-Answered delete_exploded(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed) {
+Answered delete_fields_stored_as_rows(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed) {
   MetaRow hash = key.meta();
   bool needs_rows = false;
   const RowOrder order = order_of_fields(names);
@@ -196,16 +196,16 @@ Answered find_text(EvalContext& ctx, KeyAccess& key, std::string_view name, std:
 }
 
 Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added, SetFields how) {
-  if (key.exploded()) return set_exploded(ctx, key, pairs, added, how);
+  if (key.exploded()) return set_fields_stored_as_rows(ctx, key, pairs, added, how);
   added = 0;
   if (pairs.size() == 2 && !how.explode && replace_inline_value(ctx.rows, key, pairs[0], pairs[1])) return std::nullopt;
   Fields& fields = fields_scratch();
   if (const Answered answered = inline_fields(ctx, key, fields)) return answered;
   const size_t before = fields.size();
   if (pairs.size() / 2 <= 2 * kInlineFieldsMax) {
-    merge_few(fields, pairs);
+    merge_fields_by_linear_search(fields, pairs);
   } else {
-    merge_many(fields, pairs);
+    merge_fields_by_sorting(fields, pairs);
   }
   added = static_cast<int64_t>(fields.size() - before);
   const uint64_t expire_ms = key.meta().expire_ms;
@@ -222,7 +222,7 @@ Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added
 
 Answered delete_fields(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& removed) {
   if (!key.found()) return std::nullopt;
-  if (key.exploded()) return delete_exploded(ctx, key, names, removed);
+  if (key.exploded()) return delete_fields_stored_as_rows(ctx, key, names, removed);
   Fields& fields = fields_scratch();
   if (const Answered answered = inline_fields(ctx, key, fields)) return answered;
   for (size_t i = 0; i < names.size() && !fields.empty(); ++i) {

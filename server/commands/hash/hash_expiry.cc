@@ -40,7 +40,7 @@ Argv parse_fields_and_begin_reply(Call& call, size_t at, std::string_view count_
   int64_t count = 0;
   const bool valid = ((call.is(at, "FIELDS") && at + 1 < call.argv.size()) ||
                       call.reject("ERR Mandatory argument FIELDS is missing or not at the right position")) &&
-                     call.at_least(at + 1, 1, count, count_error) &&
+                     call.integer_at_least(at + 1, 1, count, count_error) &&
                      (static_cast<size_t>(count) == call.argv.size() - at - 2 ||
                       call.reject("ERR The `numfields` parameter must match the number of arguments"));
   if (!valid) return {};
@@ -69,7 +69,7 @@ void expire_fields(Call& call, const TimeForm& form) {
 
 // Replies with `with_expiry(hash, name, ms)` for each field that has an expiry.
 template <class Fn>
-void for_expiring_fields(Call& call, Fn with_expiry) {
+void answer_for_each_field_expiry(Call& call, Fn with_expiry) {
   HashView hash(call, call.argv[1]);
   if (!hash.usable()) return;
   for (const std::string_view name : parse_fields_and_begin_reply(call, 2, kFieldsNotPositive)) {
@@ -81,7 +81,7 @@ void for_expiring_fields(Call& call, Fn with_expiry) {
 
 void answer_field_times(Call& call, const TimeForm& form) {
   const uint64_t base = form.relative ? call.ctx.rows.now_ms() : 0;
-  for_expiring_fields(call, [&](HashView&, std::string_view, uint64_t ms) {
+  answer_for_each_field_expiry(call, [&](HashView&, std::string_view, uint64_t ms) {
     return (std::max(ms, base) - base + form.unit_ms - 1) / form.unit_ms;
   });
 }
@@ -97,7 +97,7 @@ struct SetExOptions {
 bool parse_setex_fields(Call& call, size_t at, SetExOptions& options) {
   int64_t count = 0;
   if (at + 3 < call.argv.size()) {
-    if (!call.at_least(at + 1, 1, count, kInvalidFieldCount)) return false;
+    if (!call.integer_at_least(at + 1, 1, count, kInvalidFieldCount)) return false;
     options.pairs = call.argv.subspan(at + 2);
   }
   return (count > 0 && options.pairs.size() == 2 * static_cast<size_t>(count)) ||
@@ -142,7 +142,7 @@ void run_hexpiretime(Call& call) { answer_field_times(call, kAtSecond); }
 void run_hpexpiretime(Call& call) { answer_field_times(call, kAtMs); }
 
 void run_hpersist(Call& call) {
-  for_expiring_fields(call, [](HashView& hash, std::string_view name, uint64_t) {
+  answer_for_each_field_expiry(call, [](HashView& hash, std::string_view name, uint64_t) {
     hash.persist(name);
     return 1u;
   });

@@ -138,7 +138,8 @@ std::vector<uint64_t> pick_random_field_indexes(RowView& rows, uint64_t fields, 
 }
 
 // Fills `names` with the names of the fields at the indexes `places`.
-Answered names_at(EvalContext& ctx, KeyAccess& key, const std::vector<uint64_t>& places, Names& names) {
+Answered read_field_names_at_indexes(EvalContext& ctx, KeyAccess& key, const std::vector<uint64_t>& places,
+                                     Names& names) {
   std::vector<std::pair<uint64_t, uint64_t>> order;  // place, position in the reply
   for (uint64_t i = 0; i < places.size(); ++i) order.emplace_back(places[i], i);
   std::sort(order.begin(), order.end());
@@ -190,7 +191,7 @@ EvalStatus write_fields(EvalContext& ctx, const KeyAccess& key, const std::vecto
   return reply.has_room(0) ? EvalStatus::kDone : refuse_long_reply(ctx, start);
 }
 
-EvalStatus write_names(EvalContext& ctx, KeyAccess& key, const Names& names, bool values) {
+EvalStatus answer_fields_by_name(EvalContext& ctx, KeyAccess& key, const Names& names, bool values) {
   std::vector<Picked> picked;
   picked.reserve(names.size());
   bool needs_rows = false;
@@ -206,18 +207,19 @@ EvalStatus write_names(EvalContext& ctx, KeyAccess& key, const Names& names, boo
   return write_fields(ctx, key, picked, values);
 }
 
-EvalStatus random_elements(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats, bool values) {
+EvalStatus answer_random_fields_from_rows(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats,
+                                          bool values) {
   const uint64_t fields = key.meta().count;
   Names names;
   const bool draws = wanted <= kDrawnMax && wanted * kFieldsPerDraw < fields;
-  const Answered answered =
-      draws ? draw_random_field_names(ctx, key, wanted, repeats, names)
-            : names_at(ctx, key, pick_random_field_indexes(ctx.rows, fields, wanted, repeats), names);
-  return answered ? *answered : write_names(ctx, key, names, values);
+  const Answered answered = draws ? draw_random_field_names(ctx, key, wanted, repeats, names)
+                                  : read_field_names_at_indexes(
+                                        ctx, key, pick_random_field_indexes(ctx.rows, fields, wanted, repeats), names);
+  return answered ? *answered : answer_fields_by_name(ctx, key, names, values);
 }
 
-EvalStatus random_inline(EvalContext& ctx, const KeyAccess& key, const std::vector<HashField>& fields, uint64_t wanted,
-                         bool repeats, bool values) {
+EvalStatus answer_random_inline_fields(EvalContext& ctx, const KeyAccess& key, const std::vector<HashField>& fields,
+                                       uint64_t wanted, bool repeats, bool values) {
   std::vector<Picked> picked;
   for (const uint64_t place : pick_random_field_indexes(ctx.rows, fields.size(), wanted, repeats)) {
     picked.push_back({fields[place].name, std::nullopt});
@@ -269,8 +271,8 @@ EvalStatus evaluate_hrandfield(EvalContext& ctx, Argv argv) {
     return EvalStatus::kDone;
   }
   if (repeats && wanted > kPicksMax) return fail(ctx, kOutOfRange);
-  if (key.exploded()) return random_elements(ctx, key, wanted, repeats, values);
-  return random_inline(ctx, key, fields, wanted, repeats, values);
+  if (key.exploded()) return answer_random_fields_from_rows(ctx, key, wanted, repeats, values);
+  return answer_random_inline_fields(ctx, key, fields, wanted, repeats, values);
 }
 
 }  // namespace cairn::server

@@ -20,14 +20,14 @@ class HashView {
   bool exists() const { return key_.found(); }
   bool has(std::string_view name) {
     std::optional<ElementValue> value;
-    call_.take(find_value(call_.ctx, key_, name, value));
+    call_.record_read_result(find_value(call_.ctx, key_, name, value));
     return value.has_value();
   }
   // Writes the field's value to the reply, or null. False: there is no such field.
   bool write_value(std::string_view name) {
     std::optional<std::string_view> text;
-    call_.take(find_text(call_.ctx, key_, name, text));
-    text ? void(call_.item(*text)) : call_.reply.null();
+    call_.record_read_result(find_text(call_.ctx, key_, name, text));
+    text ? void(call_.reply_bulk(*text)) : call_.reply.null();
     return text.has_value();
   }
   uint64_t expiry(std::string_view name) {
@@ -38,12 +38,12 @@ class HashView {
 
   void set(Argv pairs, SetFields how) {
     int64_t added = 0;
-    call_.take(set_fields(call_.ctx, key_, pairs, added, how));
+    call_.record_read_result(set_fields(call_.ctx, key_, pairs, added, how));
     reload();
   }
   void erase(std::string_view name) {
     int64_t removed = 0;
-    call_.take(delete_fields(call_.ctx, key_, {&name, 1}, removed));
+    call_.record_read_result(delete_fields(call_.ctx, key_, {&name, 1}, removed));
     erased_ = erased_ || removed > 0;
     reload();
   }
@@ -68,7 +68,7 @@ class HashView {
   }
 
  private:
-  void reload() { call_.take(key_.load()); }
+  void reload() { call_.record_read_result(key_.load()); }
   void set_expiry(std::string_view name, uint64_t ms) {
     if (!FieldExpiries(call_.ctx, key_).set(name, ms)) call_.rows_missing();
     reload();

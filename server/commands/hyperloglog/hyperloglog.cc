@@ -25,7 +25,7 @@ std::string& sketch_scratch() {
 class StoredSketch {
  public:
   StoredSketch(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) {
-    call.take(key_.load());
+    call.record_read_result(key_.load());
     if (key_.chunked()) layout_ = key_.layout();
   }
   StoredSketch(const StoredSketch&) = delete;
@@ -69,7 +69,8 @@ class StoredSketch {
       if (needs_histogram || (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes))) read(0, bytes.size());
     } else {
       bytes.clear();
-      if (std::string_view text; key_.text_size() <= kStringBytesMax && call_.take(key_.read_text(text))) bytes = text;
+      if (std::string_view text; key_.text_size() <= kStringBytesMax && call_.record_read_result(key_.read_text(text)))
+        bytes = text;
     }
     return call_.ok() &&
            (hll::is_sketch(bytes) || call_.reject("WRONGTYPE Key is not a valid HyperLogLog string value."));

@@ -64,7 +64,7 @@ void join_runs(std::string& sketch, size_t offset) {
   }
 }
 
-bool observe_dense(std::string& sketch, Observation seen) {
+bool raise_dense_register(std::string& sketch, Observation seen) {
   const size_t at = seen.dense_byte();
   const uint8_t before = dense_register(std::string_view(sketch).substr(at), seen.index);
   if (before >= seen.value) return false;
@@ -75,7 +75,7 @@ bool observe_dense(std::string& sketch, Observation seen) {
 }
 
 // Spreads the eight registers in the low 48 bits over the bytes of a word.
-uint64_t spread_registers(uint64_t word) {
+uint64_t unpack_registers_to_bytes(uint64_t word) {
   word = (word & 0xffffff) | (word << 8 & 0xffffff00000000);
   word = (word & 0xfff00000fff) | (word << 4 & 0xfff00000fff0000);
   return (word & 0x3f003f003f003f) | (word << 2 & 0x3f003f003f003f00);
@@ -88,7 +88,7 @@ void merge_dense(Registers& highest, std::string_view sketch) {
   for (size_t index = 0; index < kRegisters; index += 8 * kWords, packed += kPackedBytes * kWords) {
     std::array<uint64_t, kWords> words{};
     for (size_t i = 0; i < kWords; ++i) words[i] = get_fixed<uint64_t>(packed + kPackedBytes * i);
-    for (uint64_t& word : words) word = spread_registers(word >> 8 * kEarlyBytes);
+    for (uint64_t& word : words) word = unpack_registers_to_bytes(word >> 8 * kEarlyBytes);
     const auto values = std::bit_cast<std::array<uint8_t, 8 * kWords>>(words);
     uint8_t* const into = &highest[index];
     for (size_t i = 0; i < values.size(); ++i) into[i] = std::max(into[i], values[i]);
@@ -167,12 +167,12 @@ bool make_dense(std::string& sketch) {
   if (!merge_into(registers, sketch)) return false;
   sketch.replace(kHeaderBytes, std::string::npos, kDenseBytes - kHeaderBytes, '\0');
   sketch[4] = 0;
-  for (size_t index = 0; index < kRegisters; ++index) observe_dense(sketch, {index, registers[index]});
+  for (size_t index = 0; index < kRegisters; ++index) raise_dense_register(sketch, {index, registers[index]});
   return true;
 }
 
 std::optional<bool> observe(std::string& sketch, Observation seen) {
-  if (is_dense(sketch)) return observe_dense(sketch, seen);
+  if (is_dense(sketch)) return raise_dense_register(sketch, seen);
   size_t previous = kHeaderBytes, offset = kHeaderBytes, ahead = seen.index;
   Run run;
   for (;; ahead -= run.length, previous = std::exchange(offset, offset + run.bytes)) {
@@ -185,7 +185,7 @@ std::optional<bool> observe(std::string& sketch, Observation seen) {
       Run{run.value, ahead}.encoded() + Run{seen.value, 1}.encoded() + Run{run.value, run.length - ahead - 1}.encoded();
   const bool outgrown = runs.size() > run.bytes && sketch.size() + runs.size() - run.bytes > kSparseBytesMax;
   if (outgrown || seen.value > kSparseValueMax)
-    return make_dense(sketch) ? std::optional(observe_dense(sketch, seen)) : std::nullopt;
+    return make_dense(sketch) ? std::optional(raise_dense_register(sketch, seen)) : std::nullopt;
   join_runs(sketch.replace(offset, run.bytes, runs), previous);
   return true;
 }

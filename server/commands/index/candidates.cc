@@ -56,10 +56,10 @@ class PostingSearch {
     if (lookup.kind == Lookup::Kind::kTerm) ask_for_list(segment_.postings(index_, lookup.from));
     if (lookup.kind == Lookup::Kind::kInterval) {
       pages_.push_back({.prefix = segment_.postings(index_),
-                        .start_after = segment_.postings_from(index_, lookup.from),
+                        .start_after = segment_.postings_lower_bound_key(index_, lookup.from),
                         .start_included = true,
                         .rows_max = rows_max_,
-                        .bound = segment_.postings_from(index_, lookup.to)});
+                        .bound = segment_.postings_lower_bound_key(index_, lookup.to)});
     }
     for (const Lookup& part : lookup.parts) ask_for(part);
   }

@@ -34,9 +34,9 @@ void put_in_outbox(RowView& rows, const Segment& segment, std::string_view posit
   rows.put(segment.rows(Part::kOutbox).append(position), row);
 }
 
-uint64_t waits_since_ms(std::string_view outbox_row) { return Decoder(outbox_row.substr(1)).varint(); }
+uint64_t outbox_row_time_ms(std::string_view outbox_row) { return Decoder(outbox_row.substr(1)).varint(); }
 
-std::string GlobalIndexWriter::owners_of(const search::Definition& index, std::string_view term) const {
+std::string GlobalIndexWriter::term_owners_row_prefix(const search::Definition& index, std::string_view term) const {
   return part_of(prefix_of_key(rows_.range->keyspace_id, term_key(index.id, term)), Part::kOwner);
 }
 
@@ -44,8 +44,8 @@ void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobalAtOnce);
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
-    const TermChange change = entry.terms.empty() ? TermChange() : entries.global_change(entry);
-    if (!change.added.empty()) write(document, *entry.index, change);
+    const TermChange change = entry.terms.empty() ? TermChange() : entries.diff_global_terms(entry);
+    if (!change.added.empty()) write_term_changes(document, *entry.index, change);
   }
   complete_ = complete_ && entries.complete();
 }
@@ -55,21 +55,23 @@ void GlobalIndexWriter::publish(const std::string& key_prefix) {
   document.delete_expired_key_or_fields();
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
-    const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.global_change(entry);
-    if (!change.empty()) write(document, *entry.index, change);
+    const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.diff_global_terms(entry);
+    if (!change.empty()) write_term_changes(document, *entry.index, change);
   }
   complete_ = complete_ && entries.complete();
 }
 
-void GlobalIndexWriter::write(StoredDocument& document, const search::Definition& index, const TermChange& change) {
+void GlobalIndexWriter::write_term_changes(StoredDocument& document, const search::Definition& index,
+                                           const TermChange& change) {
   const size_t count = change.added.size() + change.removed.size();
   written_ += count;
   complete_ = rows_.work.spend(WorkBudget::kRow * count) && complete_;
   if (rows_.work.exceeded()) return;
-  for (const std::string& term : change.removed) rows_.remove(owners_of(index, term).append(document.key()));
+  for (const std::string& term : change.removed)
+    rows_.remove(term_owners_row_prefix(index, term).append(document.key()));
   for (const std::string& term : change.added) {
     if (search::is_unique(index, term) && !CAIRN_PLANTED("unique-unchecked")) claim_unique_term(document, index, term);
-    rows_.put(owners_of(index, term).append(document.key()), {});
+    rows_.put(term_owners_row_prefix(index, term).append(document.key()), {});
   }
   Terms kept, published;
   std::ranges::set_difference(change.before, change.removed, std::back_inserter(kept));
@@ -80,7 +82,7 @@ void GlobalIndexWriter::write(StoredDocument& document, const search::Definition
 // The posting of another key proves nothing: that key may have expired, or have another value by now.
 void GlobalIndexWriter::claim_unique_term(StoredDocument& document, const search::Definition& index,
                                           const std::string& term) {
-  const std::string prefix = owners_of(index, term);
+  const std::string prefix = term_owners_row_prefix(index, term);
   std::vector<std::string> owners;
   const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
     if (row_key.substr(prefix.size()) != document.key()) owners.emplace_back(row_key.substr(prefix.size()));
@@ -95,7 +97,7 @@ void GlobalIndexWriter::claim_unique_term(StoredDocument& document, const search
     KeyIndexEntries entries(rows_, owner, KeyIndexEntries::Indexes::kGlobalAtOnce);
     const auto entry = std::ranges::find(entries.entries(), &index, &KeyIndexEntries::Entry::index);
     if (entry == entries.entries().end()) continue;
-    TermChange change = entries.global_change(*entry);
+    TermChange change = entries.diff_global_terms(*entry);
     complete_ = complete_ && entries.complete();
     if (!entries.complete()) continue;
     if (std::ranges::binary_search(entry->terms, term)) {

@@ -23,9 +23,9 @@ class GlobalIndexWriter {
   const std::optional<Duplicate>& duplicate() const { return duplicate_; }
 
  private:
-  void write(StoredDocument& document, const search::Definition& index, const TermChange& change);
+  void write_term_changes(StoredDocument& document, const search::Definition& index, const TermChange& change);
   void claim_unique_term(StoredDocument& document, const search::Definition& index, const std::string& term);
-  std::string owners_of(const search::Definition& index, std::string_view term) const;
+  std::string term_owners_row_prefix(const search::Definition& index, std::string_view term) const;
 
   RowView& rows_;
   size_t written_ = 0;  // The number of terms written so far.
@@ -34,7 +34,7 @@ class GlobalIndexWriter {
 };
 
 void put_in_outbox(RowView& rows, const Segment& segment, std::string_view position);
-uint64_t waits_since_ms(std::string_view outbox_row);
+uint64_t outbox_row_time_ms(std::string_view outbox_row);
 
 // Its arguments are keys. Its reply is OK, or an array of an index's id and of why that index fails.
 extern const CommandSpec kPublishTermsCommand;

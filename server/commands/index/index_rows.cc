@@ -84,7 +84,7 @@ Segment::Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, ui
 
 std::string Segment::all_rows() const { return key_prefix_ + kIndexKind; }
 
-std::string Segment::postings_from(uint32_t index, std::string_view term) const {
+std::string Segment::postings_lower_bound_key(uint32_t index, std::string_view term) const {
   std::string row_key = postings(index);
   for (const char byte : term) {
     row_key.push_back(byte);
@@ -94,7 +94,7 @@ std::string Segment::postings_from(uint32_t index, std::string_view term) const 
 }
 
 std::string Segment::postings(uint32_t index, std::string_view term) const {
-  std::string row_key = postings_from(index, term);
+  std::string row_key = postings_lower_bound_key(index, term);
   row_key += kEndOfTerm;
   return row_key;
 }

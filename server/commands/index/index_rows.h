@@ -67,7 +67,7 @@ class Segment {
   // The prefix of the term's postings, which a position follows.
   std::string postings(uint32_t index, std::string_view term) const;
   // A row key before the postings of this term and of all greater ones.
-  std::string postings_from(uint32_t index, std::string_view term) const;
+  std::string postings_lower_bound_key(uint32_t index, std::string_view term) const;
 
  private:
   uint32_t first_slot_, end_slot_;

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kKeysOfShareAtOnce = 1024;
 }  // namespace
 
-void IndexUpdater::note(std::string_view row_key, bool is_prefix) {
+void IndexUpdater::note_written_row(std::string_view row_key, bool is_prefix) {
   const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
   if (prefix.empty() || rest.empty()) return;
   const auto kind = static_cast<sharding::RowKind>(rest.front());
@@ -64,7 +64,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
     if (get_big_u32(keys[i].prefix.data()) != ctx.keyspace.value) continue;  // The key belongs to another database.
     if (!keys[i].written && !is_share) continue;
     if (is_share && i >= kKeysOfShareAtOnce) {
-      defer(keys[i].prefix);
+      mark_postings_stale(keys[i].prefix);
       continue;
     }
     const Step step = update_key(keys[i], writes_for_client(spec), start);
@@ -94,14 +94,14 @@ IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowV
       return entry.index->scope == search::Scope::kGlobal;
     };
     if (may_leave && std::ranges::any_of(entries.entries(), at_once)) return Step::kLeaves;
-    defer(key.prefix);
+    mark_postings_stale(key.prefix);
     return Step::kDone;
   }
   const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
   if (may_leave && unpublished.at_once && !CAIRN_PLANTED("global-term-waits")) return Step::kLeaves;
   const std::string_view position = position_of(key.prefix);
   const Segment segment({get_big_u32(key.prefix.data())}, *rows_.range, slot_at(position));
-  if (!entries.refresh(segment, start)) defer(key.prefix);
+  if (!entries.refresh(segment, start)) mark_postings_stale(key.prefix);
   if (unpublished.terms > 0) {
     put_in_outbox(rows_, segment, position);
     left_work_ = true;
@@ -112,7 +112,7 @@ IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowV
 }
 
 // Marks the key's postings as stale. Until they are refreshed, every query of its segment reads the key.
-void IndexUpdater::defer(std::string_view key_prefix) {
+void IndexUpdater::mark_postings_stale(std::string_view key_prefix) {
   const std::string_view position = position_of(key_prefix);
   const Segment segment({get_big_u32(key_prefix.data())}, *rows_.range, slot_at(position));
   rows_.put(segment.rows(Part::kStale).append(position), {});

@@ -14,7 +14,7 @@ class IndexUpdater {
  public:
   explicit IndexUpdater(RowView& rows) : rows_(rows) {}
 
-  void note(std::string_view row_key, bool is_prefix);
+  void note_written_row(std::string_view row_key, bool is_prefix);
 
   // One of the two finish functions follows each completed evaluation, and forgets what was noted. It may cut the reply
   // back to `reply_start`, and refuse the command.
@@ -36,7 +36,7 @@ class IndexUpdater {
 
   std::vector<Key> take_keys();
   Step update_key(const Key& key, bool may_leave, RowView::Effects start);
-  void defer(std::string_view key_prefix);
+  void mark_postings_stale(std::string_view key_prefix);
 
   RowView& rows_;
   std::vector<Key> keys_;

@@ -18,7 +18,7 @@ bool may_have_digest(const search::Definition& index, const StoredDocument& docu
          (document.has_rows_of_values() || document.inline_hash_bytes() >= kSplitBytesForDigest);
 }
 
-bool is_among(const search::Definition& index, KeyIndexEntries::Indexes which) {
+bool is_index_selected(const search::Definition& index, KeyIndexEntries::Indexes which) {
   using enum KeyIndexEntries::Indexes;
   if (which == kGlobalAtOnce) return index.scope == search::Scope::kGlobal;
   return which == kGlobal ? index.scope != search::Scope::kLocal : which == kAll || !index.of_labels();
@@ -45,7 +45,7 @@ void write_record(RowView& rows, std::string_view row_key, const Terms& terms, s
 KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which, Unchanged unchanged)
     : rows_(rows), document_(document) {
   for (const search::Definition& index : rows.catalog->indexes) {
-    if (!is_among(index, which) || !index.covers(document.key())) continue;
+    if (!is_index_selected(index, which) || !index.covers(document.key())) continue;
     const bool digests = rows.level >= kDocumentIndexesLevel && may_have_digest(index, document);
     if (digests && unchanged == Unchanged::kSkip && !may_have_changed(index)) continue;
     search::DocumentTerms found = document.terms(index);
@@ -103,7 +103,7 @@ bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, ui
   return all;
 }
 
-TermChange KeyIndexEntries::global_change(const Entry& entry) {
+TermChange KeyIndexEntries::diff_global_terms(const Entry& entry) {
   if (entry.index->scope == search::Scope::kLocal) return {};
   Terms wanted;
   std::ranges::copy_if(entry.terms, std::back_inserter(wanted),
@@ -114,7 +114,7 @@ TermChange KeyIndexEntries::global_change(const Entry& entry) {
 KeyIndexEntries::Unpublished KeyIndexEntries::unpublished() {
   Unpublished left;
   for (const Entry& entry : entries_) {
-    const TermChange next = global_change(entry);
+    const TermChange next = diff_global_terms(entry);
     left.terms += next.added.size() + next.removed.size();
     if (next.added.empty()) continue;
     const bool at_once = entry.index->scope == search::Scope::kGlobal;

@@ -45,7 +45,7 @@ class KeyIndexEntries {
   // are written even if the document's list of terms has them already. Returns false if it has stopped at the
   // evaluation's write limit, with some left.
   bool refresh(const Segment& segment, RowView::Effects start, uint32_t built = UINT32_MAX);
-  TermChange global_change(const Entry& entry);
+  TermChange diff_global_terms(const Entry& entry);
   Unpublished unpublished();
 
  private:

@@ -14,7 +14,7 @@ constexpr size_t kTermsOfStep = 2048, kRowsWrittenInStep = 1024, kKeysOfShortSte
 constexpr uint64_t kMetaBytesOfPass = 64;
 
 // Returns where the scan of an index build continues. It needs only the index records and the meta row of each key.
-std::string next_row_of_pass(std::string_view row_key) {
+std::string next_row_for_index_build(std::string_view row_key) {
   const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
   constexpr char kIndex = static_cast<char>(sharding::RowKind::kIndex);
   if (prefix.empty() || rest.empty() || rest.front() > kIndex) return {};
@@ -97,7 +97,7 @@ class IndexMaintainer {
                                 .start_included = true,
                                 .rows_max = std::clamp<uint64_t>(rows_.first_page_rows, 2, kRowsOfPassStep),
                                 .value_bytes_max = kMetaBytesOfPass,
-                                .skip = &next_row_of_pass,
+                                .skip = &next_row_for_index_build,
                                 .bound = row_at(ctx_.keyspace, position_of_slot(segment.end_slot())),
                                 .written_from_ms = storage::kNoBlocks};
     std::vector<std::string> dropped;

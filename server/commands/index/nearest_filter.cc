@@ -53,11 +53,12 @@ std::optional<Candidates> NearestFilter::find_candidates(const Wanted& wanted, s
     const std::string key = name_of_key(row_at(ctx_.keyspace, position));
     return !index_.covers(key) || key.size() > kIndexedKeyBytesMax;
   });
-  if (wants_all && from == listed_to) vectors_.list(*found, ctx_.rows.leader->vectors()->applied_batch());
+  if (wants_all && from == listed_to)
+    vectors_.register_scanned_keys(*found, ctx_.rows.leader->vectors()->applied_batch());
   return found;
 }
 
-bool NearestFilter::rules_out(std::string_view position) const {
+bool NearestFilter::is_too_far_for_result(std::string_view position) const {
   const double least = vectors_.least_distance(position, neighbours_.vector->bounds());
   return least == std::numeric_limits<double>::infinity() || least > std::min(page_.farthest(), guess_);
 }

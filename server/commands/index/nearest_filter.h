@@ -20,7 +20,7 @@ class NearestFilter {
 
   // Works as the free function of that name.
   std::optional<Candidates> find_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
-  bool rules_out(std::string_view position) const;
+  bool is_too_far_for_result(std::string_view position) const;
   bool should_pack(std::string_view position) const;  // Whether the document should be given to pack().
   // Returns false if rows must be fetched first. Requires: should_pack(), and this evaluation has not written the
   // document.

@@ -43,7 +43,7 @@ uint64_t memory_left_for_packed_vectors(const MemoryBudget& budget) {
                   rest_of(budget.left(), budget.total() / 8));
 }
 
-size_t PackedVectors::Block::first_from(std::string_view position) const {
+size_t PackedVectors::Block::lower_bound_row(std::string_view position) const {
   return static_cast<size_t>(std::lower_bound(positions.begin(), positions.end(), position) - positions.begin());
 }
 
@@ -70,28 +70,28 @@ PackedVectors::PackedVectors(search::VectorFormat format, std::string from, uint
       unnoted_batch_(newest),
       budget_(budget),
       listed_to_(std::move(from)) {
-  count_bytes(blocks_[""].array_bytes(), 0);
+  adjust_memory_reservation(blocks_[""].array_bytes(), 0);
 }
 
-void PackedVectors::count_bytes(uint64_t added, uint64_t removed) {
+void PackedVectors::adjust_memory_reservation(uint64_t added, uint64_t removed) {
   CAIRN_ASSERT(memory_.bytes() + added >= removed);
   budget_.reserve(memory_, MemoryConsumer::kKeyCaches, memory_.bytes() + added - removed);
 }
 
 void PackedVectors::note_write(std::string_view position, uint64_t batch) {
   if (unread_.insert_or_assign(std::string(position), batch).second)
-    count_bytes(kUnreadKeyOverhead + position.size(), 0);
+    adjust_memory_reservation(kUnreadKeyOverhead + position.size(), 0);
   last_batch_ = std::max(last_batch_, batch);
   if (const auto known = indexed_.find(position); known != indexed_.end()) {
     indexed_.erase(known);
-    count_bytes(0, kUnreadKeyOverhead + position.size());
+    adjust_memory_reservation(0, kUnreadKeyOverhead + position.size());
   }
 }
 
 void PackedVectors::note_as_indexed(std::string_view position, uint64_t applied) {
   if (applied < last_batch_ || unread_.contains(position) || !is_packed(position)) return;
   if (memory_left_for_packed_vectors(budget_) > 0 && indexed_.emplace(position).second)
-    count_bytes(kUnreadKeyOverhead + position.size(), 0);
+    adjust_memory_reservation(kUnreadKeyOverhead + position.size(), 0);
 }
 
 bool PackedVectors::is_known_as_indexed(std::string_view position, uint64_t applied) const {
@@ -102,10 +102,10 @@ bool PackedVectors::has_too_many_stale_keys() const { return unread_.size() > st
 
 bool PackedVectors::is_packed(std::string_view position) const {
   const Block& block = block_of(position)->second;
-  return block.has_at(block.first_from(position), position);
+  return block.has_at(block.lower_bound_row(position), position);
 }
 
-void PackedVectors::list(const Candidates& all, uint64_t applied) {
+void PackedVectors::register_scanned_keys(const Candidates& all, uint64_t applied) {
   if (applied < unnoted_batch_ || all.next <= listed_to_ || memory_left_for_packed_vectors(budget_) == 0) return;
   for (const std::string& position : all.positions) {
     if (position >= listed_to_ && !unread_.contains(position) && !is_packed(position)) note_write(position, 0);
@@ -126,12 +126,12 @@ bool PackedVectors::should_pack(std::string_view position, uint64_t applied) con
 void PackedVectors::pack(std::string_view position, std::span<const std::string_view> vectors) {
   if (const auto unread = unread_.find(position); unread != unread_.end()) {
     unread_.erase(unread);
-    count_bytes(0, kUnreadKeyOverhead + position.size());
+    adjust_memory_reservation(0, kUnreadKeyOverhead + position.size());
   }
   const auto place = std::prev(blocks_.upper_bound(position));
   Block& block = place->second;
   const uint64_t bytes_before = block.array_bytes();
-  const size_t row = block.first_from(position);
+  const size_t row = block.lower_bound_row(position);
   const bool has_row = block.has_at(row, position);
   if (vectors.size() > 1 || (vectors.size() == 1 && vectors[0].size() == format_.bytes())) {
     if (!has_row) insert_row(block, row, position);
@@ -143,7 +143,7 @@ void PackedVectors::pack(std::string_view position, std::span<const std::string_
     erase_row(block, row);
   }
   const bool goes = block.positions.empty() && place != blocks_.begin();
-  count_bytes(goes ? 0 : block.array_bytes(), bytes_before);
+  adjust_memory_reservation(goes ? 0 : block.array_bytes(), bytes_before);
   if (goes) blocks_.erase(place);
 }
 
@@ -156,11 +156,11 @@ void PackedVectors::insert_row(Block& block, size_t row, std::string_view positi
   block.lengths.emplace(block.lengths.begin() + at);
   block.codes.insert(block.codes.begin() + at * static_cast<ptrdiff_t>(codes_per_vector_), codes_per_vector_, 0);
   ++rows_;
-  count_bytes(kPackedKeyOverhead + position.size(), 0);
+  adjust_memory_reservation(kPackedKeyOverhead + position.size(), 0);
 }
 
 void PackedVectors::erase_row(Block& block, size_t row) {
-  count_bytes(0, kPackedKeyOverhead + block.positions[row].size());
+  adjust_memory_reservation(0, kPackedKeyOverhead + block.positions[row].size());
   --rows_;
   const auto at = static_cast<ptrdiff_t>(row), width = static_cast<ptrdiff_t>(codes_per_vector_);
   block.positions.erase(block.positions.begin() + at);
@@ -176,7 +176,7 @@ void PackedVectors::split(Block& block) {
   upper.positions.assign(block.positions.begin() + at, block.positions.end());
   upper.lengths.assign(block.lengths.begin() + at, block.lengths.end());
   upper.codes.assign(block.codes.begin() + at * static_cast<ptrdiff_t>(codes_per_vector_), block.codes.end());
-  count_bytes(upper.array_bytes(), 0);
+  adjust_memory_reservation(upper.array_bytes(), 0);
   block.positions.resize(kept);
   block.lengths.resize(kept);
   block.codes.resize(kept * codes_per_vector_);
@@ -186,7 +186,7 @@ void PackedVectors::split(Block& block) {
 double PackedVectors::least_distance(std::string_view position, const search::DistanceBounds& query) const {
   if (unread_.contains(position)) return -kNoDistance;
   const Block& block = block_of(position)->second;
-  const size_t row = block.first_from(position);
+  const size_t row = block.lower_bound_row(position);
   if (!block.has_at(row, position)) return position < listed_to_ ? kNoDistance : -kNoDistance;
   search::DistanceBounds::Interval bounds{};
   query.of(&block.codes[row * codes_per_vector_], {&block.lengths[row], 1}, {&bounds, 1});
@@ -210,8 +210,8 @@ PackedVectors::Scan PackedVectors::scan(std::string_view from, std::string_view 
     }
     const Block& block = place->second;
     const bool ends_inside = !block.positions.empty() && block.positions.back() >= to;
-    const size_t first = place->first < from ? block.first_from(from) : 0;
-    const size_t rows = (ends_inside ? block.first_from(to) : block.positions.size()) - first;
+    const size_t first = place->first < from ? block.lower_bound_row(from) : 0;
+    const size_t rows = (ends_inside ? block.lower_bound_row(to) : block.positions.size()) - first;
     query.of(block.codes.data() + first * codes_per_vector_, std::span(block.lengths).subspan(first, rows), bounds);
     for (size_t row = 0; row < rows; ++row) {
       if (bounds[row].low > farthest) continue;

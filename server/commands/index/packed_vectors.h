@@ -32,7 +32,7 @@ class PackedVectors {
 
   const std::string& listed_to() const { return listed_to_; }
   // `all` has every document from listed_to() or before, up to its `next`.
-  void list(const Candidates& all, uint64_t applied);
+  void register_scanned_keys(const Candidates& all, uint64_t applied);
 
   // Whether the document should be read, and given to pack().
   bool should_pack(std::string_view position, uint64_t applied) const;
@@ -62,7 +62,7 @@ class PackedVectors {
     std::vector<double> lengths;
     std::vector<int16_t> codes;
 
-    size_t first_from(std::string_view position) const;
+    size_t lower_bound_row(std::string_view position) const;
     bool has_at(size_t row, std::string_view position) const;
     uint64_t array_bytes() const;
     void shrink();
@@ -74,7 +74,7 @@ class PackedVectors {
   void insert_row(Block& block, size_t row, std::string_view position);
   void erase_row(Block& block, size_t row);
   void split(Block& block);
-  void count_bytes(uint64_t added, uint64_t removed);
+  void adjust_memory_reservation(uint64_t added, uint64_t removed);
 
   const search::VectorFormat format_;
   const size_t codes_per_vector_, block_rows_max_;

@@ -140,13 +140,13 @@ class PageWalk {
   // that is on disk, if it may. Otherwise it would wait for the disk again and again.
   Reading read_if_near(const std::string& position, bool may_put_off) {
     work_ += kWorkOfPackedLookup;
-    if (nearest_->rules_out(position)) return Reading::kDone;
+    if (nearest_->is_too_far_for_result(position)) return Reading::kDone;
     StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, position));
     if (!hold(document)) return Reading::kDone;
     // The deletion of expired data may be rolled back, so no vector is cached after one.
     if (nearest_->should_pack(position) && ctx_.rows.written().count == rows_written_before_) {
       if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
-      if (nearest_->rules_out(position)) return Reading::kDone;
+      if (nearest_->is_too_far_for_result(position)) return Reading::kDone;
     }
     nearest_->load_indexed_flag(position, document);
     process_document(document);

@@ -57,7 +57,8 @@ class StatusWalk {
 
   void look_at_outbox(const Segment& segment) {
     const auto take = [&](std::string_view /*row_key*/, std::string_view value) {
-      page_.lag_ms = std::max(page_.lag_ms, ctx_.rows.now_ms() - std::min(ctx_.rows.now_ms(), waits_since_ms(value)));
+      page_.lag_ms =
+          std::max(page_.lag_ms, ctx_.rows.now_ms() - std::min(ctx_.rows.now_ms(), outbox_row_time_ms(value)));
       return true;
     };
     RowView::PageEnd end;

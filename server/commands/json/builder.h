@@ -25,7 +25,7 @@ class Builder {
 
   void null() { put_u8(begin_value(), static_cast<uint8_t>(Kind::kNull)); }
   void boolean(bool truth) { put_u8(begin_value(), static_cast<uint8_t>(truth ? Kind::kTrue : Kind::kFalse)); }
-  void whole(Whole number) { put_whole(begin_value(), number); }
+  void whole(Whole number) { put_json_integer(begin_value(), number); }
   void real(double number) { put_double(begin_value(), number); }
   void string(std::string_view text) { put_string(begin_value(), text); }
   void name(std::string_view text);

@@ -20,7 +20,7 @@ PathCommand object_command(std::string_view path) {
   return {.path = path, .fits = &is_object, .wanted = "object", .missing_path = PathCommand::Missing::kNil};
 }
 
-Result<void> answer_counts(Call& call, const PathCommand& command) {
+Result<void> answer_container_sizes(Call& call, const PathCommand& command) {
   return run_path_command(call, command, [&](Target& target) -> Result<void> {
     call.count(target.value.count);
     return {};
@@ -33,7 +33,8 @@ int64_t clamped_index(int64_t index, const Value& array, int64_t highest) {
 }
 
 // Inserts the arguments from `first` on. Without an index they go to the end.
-Result<void> insert_arguments(Call& call, size_t first, std::optional<int64_t> index, std::string_view event) {
+Result<void> insert_arguments_into_arrays(Call& call, size_t first, std::optional<int64_t> index,
+                                          std::string_view event) {
   Parsed items;
   for (const std::string_view text : call.argv.subspan(first)) {
     CAIRN_TRY(const Parsed item, value_argument(call, text));
@@ -58,11 +59,11 @@ Result<int64_t> optional_integer(const Call& call, size_t at, int64_t otherwise)
 
 }  // namespace
 
-Result<void> run_arrappend(Call& call) { return insert_arguments(call, 3, std::nullopt, "json.arrappend"); }
+Result<void> run_arrappend(Call& call) { return insert_arguments_into_arrays(call, 3, std::nullopt, "json.arrappend"); }
 
 Result<void> run_arrinsert(Call& call) {
   CAIRN_TRY(const int64_t index, integer_argument(call.argv[3]));
-  return insert_arguments(call, 4, index, "json.arrinsert");
+  return insert_arguments_into_arrays(call, 4, index, "json.arrinsert");
 }
 
 Result<void> run_arrindex(Call& call) {
@@ -88,7 +89,7 @@ Result<void> run_arrindex(Call& call) {
 
 Result<void> run_arrlen(Call& call) {
   CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
-  return answer_counts(call, array_command(path));
+  return answer_container_sizes(call, array_command(path));
 }
 
 Result<void> run_arrpop(Call& call) {
@@ -136,7 +137,7 @@ Result<void> run_objkeys(Call& call) {
 
 Result<void> run_objlen(Call& call) {
   CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
-  return answer_counts(call, object_command(path));
+  return answer_container_sizes(call, object_command(path));
 }
 
 }  // namespace cairn::server::json

@@ -111,7 +111,7 @@ Result<void> run_get(Call& call) {
   }
   if (several) printer.end(Kind::kObject);
   CAIRN_TRY_VOID(document.status());
-  call.item(text);
+  call.reply_bulk(text);
   return {};
 }
 
@@ -127,7 +127,7 @@ Result<void> run_mget(Call& call) {
     const bool readable = document.exists() && document.error().empty();
     const bool found = readable && print_matches(document, path, path.legacy, printer);
     if (const Result<void> read = document.status(); !read && call.ok() && !document.wrong_type()) return read;
-    found ? void(call.item(text)) : call.reply.null();
+    found ? void(call.reply_bulk(text)) : call.reply.null();
   }
   return {};
 }

@@ -25,7 +25,7 @@ std::optional<Whole> power_of(Whole base, Whole exponent) {
   return power;
 }
 
-std::optional<Whole> calculate_whole(Whole left, Whole right, Arithmetic arithmetic) {
+std::optional<Whole> checked_integer_arithmetic(Whole left, Whole right, Arithmetic arithmetic) {
   if (arithmetic == Arithmetic::kAdd) return left + right;
   if (arithmetic == Arithmetic::kRaise) return power_of(left, right);
   Whole product = 0;
@@ -36,9 +36,9 @@ std::optional<Whole> calculate_whole(Whole left, Whole right, Arithmetic arithme
 Result<std::string> calculate(const Value& left, const Value& right, Arithmetic arithmetic) {
   std::string result;
   if (left.is_whole() && right.is_whole() && (arithmetic != Arithmetic::kRaise || right.whole() >= 0)) {
-    const std::optional<Whole> whole = calculate_whole(left.whole(), right.whole(), arithmetic);
+    const std::optional<Whole> whole = checked_integer_arithmetic(left.whole(), right.whole(), arithmetic);
     if (!whole || *whole < INT64_MIN || *whole > UINT64_MAX) return refusal("ERR numeric overflow");
-    put_whole(result, *whole);
+    put_json_integer(result, *whole);
     return result;
   }
   const double real = arithmetic == Arithmetic::kAdd        ? left.number() + right.number()

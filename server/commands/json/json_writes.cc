@@ -309,7 +309,7 @@ Result<void> run_clear(Call& call) {
   std::erase_if(matches, [](const Match& match) { return !can_be_cleared(match.value); });
   keep_outermost(matches);
   std::string zero;
-  put_whole(zero, 0);
+  put_json_integer(zero, 0);
   std::vector<Edit> edits;
   for (const Match& match : matches) {
     edits.push_back(match.value.is_number() ? Edit::replacement(match.place, zero)

@@ -50,7 +50,7 @@ Value value_of(std::string_view encoded) {
   return value;
 }
 
-void put_whole(std::string& out, Whole number) {
+void put_json_integer(std::string& out, Whole number) {
   CAIRN_ASSERT(number >= INT64_MIN && number <= UINT64_MAX);
   const auto bits = static_cast<uint64_t>(number);
   put_u8(out, static_cast<uint8_t>(number > INT64_MAX ? Kind::kUnsigned : Kind::kInteger));

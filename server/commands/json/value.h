@@ -44,8 +44,8 @@ struct Value {
 void read_value(Decoder& in, Value& value);  // Malformed bytes fail `in`.
 Value value_of(std::string_view encoded);    // Requires: the bytes are one well-formed value.
 
-// put_whole() requires a number that fits 64 bits, and put_double() a finite one.
-void put_whole(std::string& out, Whole number);
+// put_json_integer() requires a number that fits 64 bits, and put_double() a finite one.
+void put_json_integer(std::string& out, Whole number);
 void put_double(std::string& out, double number);
 void put_string(std::string& out, std::string_view text);
 // Appends an array or object with its items, or a split value with the list of its runs.

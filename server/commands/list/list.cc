@@ -12,8 +12,8 @@ uint64_t magnitude(int64_t number) {
   return number < 0 ? 0 - static_cast<uint64_t>(number) : static_cast<uint64_t>(number);
 }
 
-std::string_view push_event(End end) { return end == End::kLow ? "lpush" : "rpush"; }
-std::string_view pop_event(End end) { return end == End::kLow ? "lpop" : "rpop"; }
+std::string_view push_event_name(End end) { return end == End::kLow ? "lpush" : "rpush"; }
+std::string_view pop_event_name(End end) { return end == End::kLow ? "lpop" : "rpop"; }
 
 void save_list(List& list, std::string_view event) {
   list.save();
@@ -26,11 +26,11 @@ void push_elements(Call& call, End end, bool create) {
   if (!create && list.size() == 0) return call.count(0);
   for (const std::string_view element : call.argv.subspan(2)) list.push(end, element);
   call.count(list.size());
-  save_list(list, push_event(end));
+  save_list(list, push_event_name(end));
 }
 
 void write_elements(Call& call, List& list, Slice slice, End from = End::kLow) {
-  list.read(slice, from, [&](std::string_view, std::string_view element) { return call.item(element); });
+  list.read(slice, from, [&](std::string_view, std::string_view element) { return call.reply_bulk(element); });
 }
 
 Slice slice_at(End end, const List& list, uint64_t count) {
@@ -43,14 +43,14 @@ void pop_elements(Call& call, List& list, End end, int64_t wanted, bool as_array
   if (count == 0) return;
   write_elements(call, list, slice_at(end, list, count), end);
   list.remove_from_end(end, count);
-  save_list(list, pop_event(end));
+  save_list(list, pop_event_name(end));
 }
 
 void pop_list(Call& call, End end, const std::string& name) {
   if (call.argv.size() > 3) return call.reply.error("ERR wrong number of arguments for '" + name + "' command");
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   if (list.size() == 0) return counted ? call.reply.null_array() : call.reply.null();
@@ -67,24 +67,24 @@ void move_element(Call& call, End from_end, End to_end) {
   std::string moved;
   from.read(slice_at(from_end, from, 1), from_end, [&](std::string_view, std::string_view element) {
     moved = element;
-    return call.item(element);
+    return call.reply_bulk(element);
   });
   from.remove_from_end(from_end, 1);
   to.push(to_end, moved);
   from.save();
   if (other) other->save();
-  to.rows().announce(push_event(to_end));
-  from.rows().announce(pop_event(from_end));
+  to.rows().announce(push_event_name(to_end));
+  from.rows().announce(pop_event_name(from_end));
 }
 
 void parse_and_move(Call& call, bool blocking) {
   const auto from = parse_end(call, 3, "LEFT", "RIGHT");
   if (!from) return;
   const auto to = parse_end(call, 4, "LEFT", "RIGHT");
-  if (to && (!blocking || call.timeout(5))) move_element(call, *from, *to);
+  if (to && (!blocking || call.check_timeout_argument(5))) move_element(call, *from, *to);
 }
 
-void pop_with_key(Call& call, const MultiPop& pop, bool as_array) {
+void pop_from_first_nonempty_list(Call& call, const MultiPop& pop, bool as_array) {
   pop_from_first<List>(call, pop.keys, [&](std::string_view key, List& list) {
     call.reply.array(2);
     call.reply.bulk(key);
@@ -93,11 +93,12 @@ void pop_with_key(Call& call, const MultiPop& pop, bool as_array) {
 }
 
 void pop_from_lists(Call& call, bool blocking) {
-  if (const auto pop = parse_multi_pop(call, blocking, "LEFT", "RIGHT")) pop_with_key(call, *pop, true);
+  if (const auto pop = parse_multi_pop(call, blocking, "LEFT", "RIGHT")) pop_from_first_nonempty_list(call, *pop, true);
 }
 
 void pop_one_from_lists(Call& call, End end) {
-  if (call.timeout(call.argv.size() - 1)) pop_with_key(call, {call.argv.subspan(1, call.argv.size() - 2), end}, false);
+  if (call.check_timeout_argument(call.argv.size() - 1))
+    pop_from_first_nonempty_list(call, {call.argv.subspan(1, call.argv.size() - 2), end}, false);
 }
 
 struct PositionSearch {
@@ -117,9 +118,9 @@ bool parse_position_search(Call& call, PositionSearch& search) {
           "from the end of the list");
     }
     if (call.is(at, "COUNT")) {
-      if (!call.at_least(at + 1, 0, search.count.emplace(), "ERR COUNT can't be negative")) return false;
+      if (!call.integer_at_least(at + 1, 0, search.count.emplace(), "ERR COUNT can't be negative")) return false;
     } else if (call.is(at, "MAXLEN")) {
-      if (!call.at_least(at + 1, 0, search.compared_max, "ERR MAXLEN can't be negative")) return false;
+      if (!call.integer_at_least(at + 1, 0, search.compared_max, "ERR MAXLEN can't be negative")) return false;
     } else {
       return call.reject(kSyntaxError);
     }
@@ -145,7 +146,7 @@ void run_blmove(Call& call) { parse_and_move(call, true); }
 void run_blmpop(Call& call) { pop_from_lists(call, true); }
 
 void run_brpoplpush(Call& call) {
-  if (call.timeout(3)) run_rpoplpush(call);
+  if (call.check_timeout_argument(3)) run_rpoplpush(call);
 }
 
 void run_llen(Call& call) {
@@ -263,7 +264,7 @@ void run_lpos(Call& call) {
     }
     return seen != magnitude(search.compared_max);
   });
-  if (search.count) return call.close_array(start, magnitude(answered));
+  if (search.count) return call.insert_array_header(start, magnitude(answered));
   if (answered == 0) call.reply.null();
 }
 

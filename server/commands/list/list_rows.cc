@@ -26,7 +26,7 @@ std::string block_prefix(uint64_t position) { return position_row(position).subs
 
 uint64_t block_width(int level) { return uint64_t{1} << (kBlockBits * level); }
 uint64_t block_start(int level, uint64_t position) { return position & ~(block_width(level) - 1); }
-std::string difference_row(int level, uint64_t position) {
+std::string block_count_delta_row(int level, uint64_t position) {
   return numbered_row(static_cast<char>('0' + level), block_start(level, position));
 }
 
@@ -123,7 +123,7 @@ std::string List::row_at(uint64_t index) {
   } else {
     uint64_t position = first_;
     bool edited = false;
-    for (int level = kBlockLevels; level > 0; --level) edited = descend(level, position, index);
+    for (int level = kBlockLevels; level > 0; --level) edited = seek_block_containing_index(level, position, index);
     if (!edited) return position_row(position + index);
     row = rows_.name_at({position_row(position), position_row(end_)}, End::kLow, index);
   }
@@ -133,9 +133,9 @@ std::string List::row_at(uint64_t index) {
 
 // Moves `position` to the block of this level that holds the `index`-th element from there, and lowers `index` by the
 // elements that it passes. True: that block has a difference row.
-bool List::descend(int level, uint64_t& position, uint64_t& index) {
+bool List::seek_block_containing_index(int level, uint64_t& position, uint64_t& index) {
   bool inside = false;
-  const Interval rows{difference_row(level, position), next_name(difference_row(level, end_))};
+  const Interval rows{block_count_delta_row(level, position), next_name(block_count_delta_row(level, end_))};
   rows_.scan(rows, {.expected = kBlockSize}, [&](std::string_view row, std::string_view difference) {
     const uint64_t start = std::max(position_of(row), position), behind = position_of(row) + block_width(level);
     if (index < start - position) return false;
@@ -170,7 +170,7 @@ void List::set(uint64_t index, std::string_view element) { put(row_at(index), el
 // A row of level 1 stays with a difference of 0: it marks a block that may have gaps and fractions.
 void List::adjust_block_counts(uint64_t position, int64_t change) {
   for (int level = 1; level <= kBlockLevels; ++level) {
-    const std::string row = difference_row(level, position);
+    const std::string row = block_count_delta_row(level, position);
     const auto before = rows_.get(row);
     if (level == 1 && !before) {
       ++edited_blocks_;
@@ -238,8 +238,8 @@ void List::remove_from_end(End end, uint64_t count) {
 
 // A later push overwrites a dead row only if it has no fraction. So edited blocks lose their rows one by one.
 void List::cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor) {
-  const Interval marks{difference_row(1, std::min(from, survivor)),
-                       next_name(difference_row(1, std::max(to - 1, survivor)))};
+  const Interval marks{block_count_delta_row(1, std::min(from, survivor)),
+                       next_name(block_count_delta_row(1, std::max(to - 1, survivor)))};
   for (const std::string& mark : rows_.names(marks, End::kLow, kAllRows)) {
     const uint64_t start = position_of(mark), behind = start + kBlockSize;
     const Interval inside{std::max(rows.from, position_row(start)), std::min(rows.to, position_row(behind))};

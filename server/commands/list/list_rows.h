@@ -39,7 +39,7 @@ class List {
 
   Interval live_rows() const;
   std::string row_at(uint64_t index);
-  bool descend(int level, uint64_t& position, uint64_t& index);
+  bool seek_block_containing_index(int level, uint64_t& position, uint64_t& index);
   void put(std::string_view row, std::string_view element);
   void adjust_block_counts(uint64_t position, int64_t change);
   void cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor);

@@ -17,7 +17,7 @@ int64_t send_message(EvalContext& ctx, Notice message) {
   return static_cast<int64_t>(receivers);
 }
 
-EvalStatus publish_at_home(EvalContext& ctx, Argv argv) {
+EvalStatus publish_encoded_messages(EvalContext& ctx, Argv argv) {
   int64_t receivers = 0;
   for (Decoder in(argv.back()); !in.at_end();) {
     auto message = Notice::decode(in);
@@ -74,6 +74,6 @@ size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, RespWriter& re
   return audience.names(topic).size();
 }
 
-const CommandSpec kPublishCommand = internal_command("\x01PUBLISH", 2, kSendsMessages, &publish_at_home);
+const CommandSpec kPublishCommand = internal_command("\x01PUBLISH", 2, kSendsMessages, &publish_encoded_messages);
 
 }  // namespace cairn::server

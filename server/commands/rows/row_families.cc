@@ -8,17 +8,17 @@ namespace cairn::server {
 namespace {
 using storage::Family;
 
-bool lies_under_retention(std::string_view row_key) {
+bool is_in_keyspace_with_retention(std::string_view row_key) {
   return row_key.size() >= sizeof(uint32_t) && has_retention({get_big_u32(row_key.data())});
 }
 
 bool is_block_under_retention(std::string_view row_key) {
-  return lies_under_retention(row_key) && sharding::is_block_row(row_key);
+  return is_in_keyspace_with_retention(row_key) && sharding::is_block_row(row_key);
 }
 
-Family family_under(std::string_view prefix) {
+Family row_family_of_prefix(std::string_view prefix) {
   if (prefix.size() < sizeof(uint32_t)) return Family::kBoth;
-  if (!lies_under_retention(prefix)) return Family::kPlain;
+  if (!is_in_keyspace_with_retention(prefix)) return Family::kPlain;
   const size_t kind_at = sharding::key_prefix_of(prefix).size();
   if (kind_at == 0 || kind_at == prefix.size()) return Family::kBoth;
   return prefix[kind_at] == static_cast<char>(sharding::RowKind::kBlock) ? Family::kBlocks : Family::kPlain;
@@ -36,6 +36,6 @@ std::string_view group_of_row(std::string_view row_key) {
 }
 }  // namespace
 
-storage::RowFamilies row_families() { return {&is_block_under_retention, &family_under, &group_of_row}; }
+storage::RowFamilies row_families() { return {&is_block_under_retention, &row_family_of_prefix, &group_of_row}; }
 
 }  // namespace cairn::server

@@ -40,7 +40,7 @@ uint64_t StringRows::patch_size(uint64_t number) const {
   return std::min<uint64_t>(layout_.patch_bytes, layout_.length - number * layout_.patch_bytes);
 }
 
-uint64_t StringRows::possible_patches() const {
+uint64_t StringRows::max_patch_count() const {
   return layout_.patches == 0 ? 0 : pieces_for(layout_.length, layout_.patch_bytes);
 }
 
@@ -52,7 +52,7 @@ KeyState StringRows::chunk(uint64_t number, std::string_view& bytes) {
 }
 
 KeyState StringRows::patch(uint64_t number, std::string_view& bytes) {
-  if (number >= possible_patches()) return KeyState::kAbsent;
+  if (number >= max_patch_count()) return KeyState::kAbsent;
   const RowResult row = rows_.get(row_key(kPatchNumberBit + number));
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
   bytes = row.value;
@@ -167,14 +167,14 @@ KeyState StringRows::visit(uint64_t offset, uint64_t size, const PieceVisit& pie
 // A command on very many keys falls back to prefix deletions, so that it still fits into its log entry.
 bool StringRows::are_few() const {
   constexpr uint32_t kShareOfEntry = 16, kWrittenRowsMax = 30'000;
-  const uint64_t count = layout_.chunks() + possible_patches();
+  const uint64_t count = layout_.chunks() + max_patch_count();
   return layout_.version != kChunksToCome && count <= kFewRows &&
          rows_.written().count + count <= std::min(rows_.entry_rows_max / kShareOfEntry, kWrittenRowsMax);
 }
 
 void StringRows::remove_from(uint64_t first_chunk) {
   for (uint64_t number = first_chunk; number < layout_.chunks(); ++number) rows_.remove(row_key(number));
-  for (uint64_t number = 0; number < possible_patches(); ++number) rows_.remove(row_key(kPatchNumberBit + number));
+  for (uint64_t number = 0; number < max_patch_count(); ++number) rows_.remove(row_key(kPatchNumberBit + number));
 }
 
 void StringRows::remove_all() { are_few() ? remove_from(0) : rows_.remove_prefix(prefix()); }

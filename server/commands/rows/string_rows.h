@@ -61,7 +61,7 @@ class StringRows {
   std::string_view row_key(uint64_t number);  // It is valid until the next call.
   uint64_t chunk_size(uint64_t number) const;
   uint64_t patch_size(uint64_t number) const;
-  uint64_t possible_patches() const;
+  uint64_t max_patch_count() const;
   KeyState look_up_rows(uint64_t first, uint64_t end, const NumberedVisit& row);
   KeyState scan_rows(uint64_t first, uint64_t end, const NumberedVisit& row);
   KeyState visit_chunks(uint64_t from, uint64_t to, const PieceVisit& piece);

@@ -140,11 +140,12 @@ EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
   return ctx.rows.work.spend(examined) ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
-EvalStatus count_database(EvalContext& ctx, Argv argv) { return list_keys(ctx, *find_command("DBSIZE"), argv); }
+EvalStatus evaluate_database_size(EvalContext& ctx, Argv argv) { return list_keys(ctx, *find_command("DBSIZE"), argv); }
 
 }  // namespace
 
-const CommandSpec kCountDatabaseCommand = internal_command("\x01KEYCOUNT", 1, kReadOnly | kWorksLong, &count_database);
+const CommandSpec kCountDatabaseCommand =
+    internal_command("\x01KEYCOUNT", 1, kReadOnly | kWorksLong, &evaluate_database_size);
 
 bool lists_keys(const CommandSpec& spec) {
   const CommandForm form = spec.form;

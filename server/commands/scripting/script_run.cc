@@ -236,7 +236,8 @@ class ScriptRun final : private lua::Host {
     });
     for (const std::string_view head : sort_pattern_prefixes(spec, argv)) foreign = foreign || !call_.may_use(head);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
-    elsewhere = elsewhere || (reads_by_pattern(spec) && !patterns_stay_in(spec, argv, {ctx_.keyspace, ctx_.slot}));
+    elsewhere =
+        elsewhere || (reads_by_pattern(spec) && !sort_patterns_stay_in_slot(spec, argv, {ctx_.keyspace, ctx_.slot}));
     if (any_slot || !elsewhere) {
       placed_ = placed_ || !first;
       return free;

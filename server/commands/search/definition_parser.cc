@@ -19,13 +19,13 @@ bool begins_field(Words words) {
 }
 
 // These three keep the option that `in` has just taken, and read its value.
-void keep_flag(const ArgumentReader& in, InertOptions& options) { options[std::string(in.last_option())] = ""; }
+void store_inert_flag(const ArgumentReader& in, InertOptions& options) { options[std::string(in.last_option())] = ""; }
 
-void keep_count(ArgumentReader& in, InertOptions& options) {
+void store_inert_count(ArgumentReader& in, InertOptions& options) {
   options[std::string(in.last_option())] = std::to_string(in.count());
 }
 
-void keep_number(ArgumentReader& in, InertOptions& options) {
+void store_inert_number(ArgumentReader& in, InertOptions& options) {
   options[std::string(in.last_option())] = number_text(in.number());
 }
 
@@ -38,7 +38,7 @@ struct VectorFormatParser {
 
   void parse() {
     using Self = VectorFormatParser;
-    constexpr auto kKeepCount = [](Self& self) { keep_count(self.in, self.inert); };
+    constexpr auto kKeepCount = [](Self& self) { store_inert_count(self.in, self.inert); };
     static constexpr Option<Self> kAttributes[] = {
         {"TYPE", [](Self& self) { self.read_type(); }},
         {"DIM", [](Self& self) { self.read_dimensions(); }},
@@ -48,7 +48,7 @@ struct VectorFormatParser {
         {"M", kKeepCount},
         {"EF_CONSTRUCTION", kKeepCount},
         {"EF_RUNTIME", kKeepCount},
-        {"EPSILON", [](Self& self) { keep_number(self.in, self.inert); }},
+        {"EPSILON", [](Self& self) { store_inert_number(self.in, self.inert); }},
     };
     while (in.more()) {
       if (!in.take_option(kAttributes, *this)) in.reject();
@@ -99,8 +99,8 @@ class DefinitionParser {
  private:
   using Self = DefinitionParser;
 
-  static void keep_index_flag(Self& self) { keep_flag(self.in_, self.index_.inert); }
-  static void keep_field_flag(Self& self) { keep_flag(self.in_, self.field_.inert); }
+  static void keep_index_flag(Self& self) { store_inert_flag(self.in_, self.index_.inert); }
+  static void keep_field_flag(Self& self) { store_inert_flag(self.in_, self.field_.inert); }
 
   void read_index_option() {
     static constexpr Option<Self> kOptions[] = {
@@ -109,7 +109,7 @@ class DefinitionParser {
         {"FILTER", [](Self& self) { self.read_filter(); }},
         {"STOPWORDS", [](Self& self) { self.read_stop_words(); }},
         {"SCOPE", [](Self& self) { self.read_scope(); }},
-        {"SCORE", [](Self& self) { keep_number(self.in_, self.index_.inert); }},
+        {"SCORE", [](Self& self) { store_inert_number(self.in_, self.index_.inert); }},
         {"LANGUAGE", [](Self& self) { self.read_language(); }},
         {"NOOFFSETS", keep_index_flag},
         {"NOHL", keep_index_flag},
@@ -235,7 +235,7 @@ class DefinitionParser {
     };
     static constexpr Option<Self> kOfTexts[] = {
         {"INDEXEMPTY", [](Self& self) { self.field_.index_empty = true; }},
-        {"WEIGHT", [](Self& self) { keep_number(self.in_, self.field_.inert); }},
+        {"WEIGHT", [](Self& self) { store_inert_number(self.in_, self.field_.inert); }},
         {"NOSTEM", keep_field_flag},
         {"WITHSUFFIXTRIE", keep_field_flag},
         {"PHONETIC"},

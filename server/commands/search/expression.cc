@@ -64,7 +64,7 @@ struct ExpressionParser {
     } else if (in.take("$")) {
       emit({.kind = kParameter, .constant = Value::of_text(name())});
     } else if (in.peek() == '"' || in.peek() == '\'') {
-      constant(Value::of_text(unescaped(in.quotation())));
+      constant(Value::of_text(unescaped(in.read_quoted_text())));
     } else if ((in.peek() >= '0' && in.peek() <= '9') || in.peek() == '.') {
       double number = 0;
       const std::string_view rest = in.rest();

@@ -15,20 +15,20 @@ namespace {
 using Arguments = Function::Arguments;
 
 // Converts the value to text. Returns false if it is missing or a list.
-bool make_text(Value& value) {
+bool coerce_to_text(Value& value) {
   if (value.kind == Value::Kind::kNumber) value = Value::of_text(number_text(value.number));
   return value.kind == Value::Kind::kText;
 }
 
 // Compares numerically if one value is a number and the other parses as one. Missing values and lists are unordered.
-std::partial_ordering compared(Arguments in) {
+std::partial_ordering compare_two_arguments(Arguments in) {
   if (in[0].kind == Value::Kind::kNumber || in[1].kind == Value::Kind::kNumber)
     if (const auto a = in[0].as_number(), b = in[1].as_number(); a && b) return *a <=> *b;
-  return make_text(in[0]) && make_text(in[1]) ? in[0].text <=> in[1].text : std::partial_ordering::unordered;
+  return coerce_to_text(in[0]) && coerce_to_text(in[1]) ? in[0].text <=> in[1].text : std::partial_ordering::unordered;
 }
 
 Value differs(Arguments in) {
-  const auto order = compared(in);
+  const auto order = compare_two_arguments(in);
   return Value::of_number(order < 0 || order > 0);
 }
 
@@ -53,8 +53,8 @@ Value substring(Arguments in) {
   return Value::of_text(std::string_view(in[0].text).substr(static_cast<size_t>(from), static_cast<size_t>(to - from)));
 }
 
-Value formatted(Arguments in) {
-  if (!make_text(in[0])) return {};
+Value apply_format_string(Arguments in) {
+  if (!coerce_to_text(in[0])) return {};
   const std::string& format = in[0].text;
   Value out{Value::Kind::kText};
   for (size_t at = 0, next = 1; at < format.size(); ++at) {
@@ -62,7 +62,7 @@ Value formatted(Arguments in) {
       out.text += format[at];
     } else if (format[at] == 's' && next < in.size()) {
       Value& argument = in[next++];
-      out.text += make_text(argument) ? std::string_view(argument.text) : "(null)";
+      out.text += coerce_to_text(argument) ? std::string_view(argument.text) : "(null)";
     } else {
       return {};
     }
@@ -158,18 +158,18 @@ constexpr Function kFunctions[] = {
     {"split", 1, 3, {}, split_text},
     {"geodistance", 2, 4, {}, geo_distance},
 
-    {"==", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compared(in) == 0); }},
+    {"==", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) == 0); }},
     {"!=", 2, 2, {}, {}, differs},
-    {"<", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compared(in) < 0); }},
-    {"<=", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compared(in) <= 0); }},
-    {">", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compared(in) > 0); }},
-    {">=", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compared(in) >= 0); }},
+    {"<", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) < 0); }},
+    {"<=", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) <= 0); }},
+    {">", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) > 0); }},
+    {">=", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) >= 0); }},
     {"&&", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(in[0].is_true() && in[1].is_true()); }},
     {"||", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(in[0].is_true() || in[1].is_true()); }},
     {"!", 1, 1, {}, {}, [](Arguments in) { return Value::of_number(!in[0].is_true()); }},
     {"exists", 1, 1, {}, {}, [](Arguments in) { return Value::of_number(!in[0].missing()); }},
     {"case", 3, 3, {}, {}, [](Arguments in) { return std::move(in[in[0].is_true() ? 1 : 2]); }},
-    {"format", 1, 64, {}, {}, formatted},
+    {"format", 1, 64, {}, {}, apply_format_string},
     {"month", 1, 1, {}, {}, start_of_month},
     {"year", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_year, 1900); }},
     {"monthofyear", 1, 1, {}, {}, [](Arguments in) { return utc_date_part(in, &std::tm::tm_mon); }},
@@ -183,7 +183,7 @@ constexpr Function kFunctions[] = {
 
 Value Function::call(Arguments arguments) const {
   if (of_values) return of_values(arguments);
-  if (of_texts) return std::ranges::all_of(arguments, make_text) ? of_texts(arguments) : Value{};
+  if (of_texts) return std::ranges::all_of(arguments, coerce_to_text) ? of_texts(arguments) : Value{};
   const auto a = arguments.front().as_number(), b = arguments.back().as_number();
   return a && b ? Value::of_number(of_numbers(*a, *b)) : Value{};
 }

@@ -57,7 +57,7 @@ double number_of_option(const InertOptions& options, std::string_view word, doub
 }
 
 // Returns the counts that tune an approximate search. RediSearch shows those of HNSW also if they were not given.
-std::vector<std::pair<std::string_view, uint64_t>> tuning_of(const Field& field) {
+std::vector<std::pair<std::string_view, uint64_t>> vector_tuning_parameters(const Field& field) {
   struct Tuning {
     std::string_view word, shown;
     int64_t usual_in_hnsw = 0;
@@ -106,7 +106,7 @@ void write_attribute(InfoWriter& out, const Field& field) {
   std::vector<std::string> flags;
   for (const auto& [has, flag] : known)
     if (has) flags.emplace_back(flag);
-  const auto tuning = tuning_of(field);
+  const auto tuning = vector_tuning_parameters(field);
   const size_t pairs = (field.type == FieldType::kVector ? 7
                         : tag || text                    ? 4
                                                          : 3) +

@@ -12,11 +12,13 @@ void Scanner::skip_blanks() {
   while (is_blank(peek())) ++at_;
 }
 
-bool Scanner::take_here(std::string_view token) { return rest().starts_with(token) && !skip(token.size()).empty(); }
+bool Scanner::take_without_skipping_blanks(std::string_view token) {
+  return rest().starts_with(token) && !skip(token.size()).empty();
+}
 
 bool Scanner::take(std::string_view token) {
   skip_blanks();
-  return take_here(token);
+  return take_without_skipping_blanks(token);
 }
 
 void Scanner::expect(std::string_view token) {
@@ -43,9 +45,9 @@ std::string_view Scanner::until(std::string_view ends) {
   return skip(end);
 }
 
-std::string_view Scanner::quotation() {
+std::string_view Scanner::read_quoted_text() {
   const std::string_view quote = skip(1), text = until(quote);
-  if (!take_here(quote)) syntax_error();
+  if (!take_without_skipping_blanks(quote)) syntax_error();
   return text;
 }
 

@@ -17,15 +17,15 @@ class Scanner {
   char previous() const { return at_ > 0 ? text_[at_ - 1] : '\0'; }
   std::string_view skip(size_t bytes);
   void skip_blanks();
-  bool take_here(std::string_view token);
-  bool take(std::string_view token);  // Like take_here(), but skips blanks first.
+  bool take_without_skipping_blanks(std::string_view token);
+  bool take(std::string_view token);  // Like take_without_skipping_blanks(), but skips blanks first.
   void expect(std::string_view token);
   void syntax_error();
 
   // The next three functions keep backslashes, and never end at a byte that a backslash escapes.
   std::string_view word();
   std::string_view until(std::string_view ends);
-  std::string_view quotation();  // Requires: the next byte is the quote.
+  std::string_view read_quoted_text();  // Requires: the next byte is the quote.
 
  private:
   std::string_view text_;

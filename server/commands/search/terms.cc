@@ -36,7 +36,7 @@ class TermMaker {
     std::vector<std::string>& terms = made_.terms;
     if ((bytes_ += values.bytes()) > kIndexedBytesMax) return fail("the indexed values have more than 1048576 bytes");
     if (!values.fault().empty()) fail(quote_for_error(field.name).append(values.fault()));
-    if (values.items().empty() && field.index_missing) terms.push_back(missing_term(number));
+    if (values.items().empty() && field.index_missing) terms.push_back(term_for_missing_field(number));
     const auto before = static_cast<ptrdiff_t>(terms.size());
     for (const std::string_view value : values.items()) add_value(number, value);
     std::sort(terms.begin() + before, terms.end());
@@ -76,9 +76,9 @@ class TermMaker {
   void add_pieces(size_t number, Pieces pieces) {
     std::vector<std::string>& terms = made_.terms;
     if (buffer_.size() > 2048) {  // Sorting all repeats would take longer.
-      for (const std::string_view piece : pieces.distinct(kTermsMax)) terms.push_back(piece_term(number, piece));
+      for (const std::string_view piece : pieces.distinct(kTermsMax)) terms.push_back(word_or_tag_term(number, piece));
     } else {
-      for (std::string_view piece; pieces.next(piece);) terms.push_back(piece_term(number, piece));
+      for (std::string_view piece; pieces.next(piece);) terms.push_back(word_or_tag_term(number, piece));
     }
   }
 
@@ -113,9 +113,9 @@ size_t count_terms(const Definition& index, std::span<const FieldValues> values)
 
 }  // namespace
 
-std::string missing_term(size_t field) { return {static_cast<char>(field)}; }
+std::string term_for_missing_field(size_t field) { return {static_cast<char>(field)}; }
 
-std::string piece_term(size_t field, std::string_view piece) {
+std::string word_or_tag_term(size_t field, std::string_view piece) {
   std::string term{static_cast<char>(field), kValueMark};
   term.append(piece.substr(0, kUncutTermBytes - 2));
   if (piece.size() <= kUncutTermBytes - 2) return term;
@@ -128,12 +128,12 @@ std::string piece_term(size_t field, std::string_view piece) {
 
 std::string number_term(size_t field, double number) {
   std::string term{static_cast<char>(field), kValueMark};
-  put_ordered(term, number);
+  put_sortable_double(term, number);
   return term;
 }
 
 Lookup prefix_lookup(size_t field, std::string_view prefix) {
-  const std::string from = piece_term(field, prefix.substr(0, kUncutTermBytes - 2));
+  const std::string from = word_or_tag_term(field, prefix.substr(0, kUncutTermBytes - 2));
   return {Lookup::Kind::kInterval, from, behind_prefix(from)};
 }
 

@@ -43,8 +43,8 @@ struct Lookup {
   std::vector<Lookup> parts = {};
 };
 
-std::string missing_term(size_t field);
-std::string piece_term(size_t field, std::string_view piece);  // Returns the term for a tag or a word.
+std::string term_for_missing_field(size_t field);
+std::string word_or_tag_term(size_t field, std::string_view piece);  // Returns the term for a tag or a word.
 std::string number_term(size_t field, double number);
 Lookup prefix_lookup(size_t field, std::string_view prefix);
 Lookup circle_lookup(size_t field, GeoPoint center, double meters);

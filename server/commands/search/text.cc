@@ -160,12 +160,12 @@ std::optional<GeoPoint> point_in(std::string_view text) {
   return GeoPoint{*east, *north};
 }
 
-void put_ordered(std::string& out, double number) {
+void put_sortable_double(std::string& out, double number) {
   const auto bits = std::bit_cast<uint64_t>(number == 0 ? 0.0 : std::isnan(number) ? double{NAN} : number);
   put_big_u64(out, (bits & kSignOfDouble) != 0 ? ~bits : bits | kSignOfDouble);
 }
 
-double ordered_number(const char* bytes) {
+double decode_sortable_double(const char* bytes) {
   const uint64_t bits = get_big_u64(bytes);
   return std::bit_cast<double>((bits & kSignOfDouble) != 0 ? bits ^ kSignOfDouble : ~bits);
 }

@@ -22,8 +22,8 @@ std::optional<double> number_in(std::string_view text);  // Parses a decimal num
 std::string number_text(double number);                  // Returns the shortest text that parses to the same number.
 std::optional<GeoPoint> point_in(std::string_view text);
 
-void put_ordered(std::string& out, double number);  // Appends 8 bytes that sort as the numbers do.
-double ordered_number(const char* bytes);
+void put_sortable_double(std::string& out, double number);  // Appends 8 bytes that sort as the numbers do.
+double decode_sortable_double(const char* bytes);
 // Returns the lowest string that sorts after all strings with this prefix, or an empty one if there is none.
 std::string behind_prefix(std::string_view prefix);
 

@@ -45,7 +45,7 @@ void put_value(std::string& out, const Value& value, bool descending) {
   } else {
     out += static_cast<char>(value.kind);
   }
-  if (value.kind == Value::Kind::kNumber) put_ordered(out, value.number);
+  if (value.kind == Value::Kind::kNumber) put_sortable_double(out, value.number);
   if (value.kind == Value::Kind::kList) out.append(value.text) += '\0';
   if (descending && !value.missing())
     for (char& c : std::span(out).subspan(start)) c = static_cast<char>(~c);
@@ -57,7 +57,7 @@ Value take_value(std::string_view& in) {
   std::string_view item = take_item(in);
   if (item.empty()) return {};
   if (value.kind == Value::Kind::kNumber) {
-    value.number = ordered_number(item.data() + 1);
+    value.number = decode_sortable_double(item.data() + 1);
   } else if (value.kind == Value::Kind::kText) {
     item = item.substr(1, item.size() - 3);
     for (size_t zero; (zero = item.find('\0')) != std::string_view::npos; item.remove_prefix(zero + 2))

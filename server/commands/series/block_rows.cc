@@ -12,7 +12,7 @@ constexpr uint64_t kBlockPageGrowth = 8;
 constexpr uint64_t kBlockPageRowsMax = uint64_t{1} << 30;
 }  // namespace
 
-uint64_t kept_from_ms(const RowView& rows) {
+uint64_t keyspace_retention_start_ms(const RowView& rows) {
   if (rows.retention_ms == 0) return 0;
   return rows.now_ms() >= rows.retention_ms ? rows.now_ms() - rows.retention_ms + 1 : 0;
 }
@@ -25,7 +25,7 @@ std::string BlockRows::row_key(uint64_t end_ms) const {
 
 void BlockRows::walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit) {
   RowView& rows = call_.ctx.rows;
-  const uint64_t kept_ms = kept_from_ms(rows), end_ms = std::min(high_ms + 1, head_.sealed_end_ms);
+  const uint64_t kept_ms = keyspace_retention_start_ms(rows), end_ms = std::min(high_ms + 1, head_.sealed_end_ms);
   // Round the bound down, so that a retry a moment later requests the same page.
   if (kept_ms != 0 && low_ms <= kept_ms) low_ms = kept_ms - kept_ms % rows.block_period_ms;
   low_ms = std::max(low_ms, head_.oldest_ms);
@@ -46,7 +46,7 @@ void BlockRows::walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expec
     const bool dead = name.end_ms < kept_ms || (name.death_ms != 0 && name.death_ms <= rows.now_ms());
     if (in.ok() && (dead || in.at_end())) return true;
     const std::optional<BlockHeader> header = decode_block_header(in.rest());
-    if (!header || header->last_ms > name.end_ms) return more = call_.take(KeyState::kCorrupt);
+    if (!header || header->last_ms > name.end_ms) return more = call_.record_read_result(KeyState::kCorrupt);
     return more = visit({name, *header, in.rest()}) && call_.ok();
   };
   while (call_.ok() && call_.spend(WorkBudget::kSeek)) {
@@ -62,7 +62,7 @@ void BlockRows::walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expec
 bool BlockRows::decode(const Block& block, Samples& out) {
   out.clear();
   return call_.spend(work_to_decode(block.header.count)) &&
-         call_.take(decode_block(block.bytes, out) ? KeyState::kFound : KeyState::kCorrupt);
+         call_.record_read_result(decode_block(block.bytes, out) ? KeyState::kFound : KeyState::kCorrupt);
 }
 
 // With a retention, an emptied block keeps its row. A tombstone never expires, so it would keep its file from being

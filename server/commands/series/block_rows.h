@@ -11,7 +11,7 @@ namespace cairn::server::series {
 // A keyspace with a retention refuses samples that lie more than this far in the future.
 inline constexpr uint64_t kAheadMsMax = uint64_t{60} * 60 * 1000;
 // The retention of the keyspace hides the samples before this time.
-uint64_t kept_from_ms(const RowView& rows);
+uint64_t keyspace_retention_start_ms(const RowView& rows);
 
 // Reads and writes the sealed blocks of a time series. A block's row is named by its end time, and covers the times
 // after the previous block's end.

@@ -110,7 +110,7 @@ SampleDownsampler::SampleDownsampler(const Query& query, uint64_t wanted_from_ms
 
 bool SampleDownsampler::add(std::span<const Sample> samples) {
   while (!samples.empty() && left_ > 0) {
-    if (!bucket_ || samples.front().ms >= bucket_->end_ms) begin(samples.front());
+    if (!bucket_ || samples.front().ms >= bucket_->end_ms) begin_bucket(samples.front());
     const auto beyond = [end_ms = bucket_->end_ms](const Sample& sample) { return sample.ms >= end_ms; };
     const auto inside =
         beyond(samples.back()) ? std::span(samples.begin(), std::ranges::find_if(samples, beyond)) : samples;
@@ -125,8 +125,8 @@ bool SampleDownsampler::add(std::span<const Sample> samples) {
 }
 
 void SampleDownsampler::finish(const std::optional<Sample>& behind) {
-  close(behind);
-  if (filled_) fill(filled_->last_ms + 1, behind);
+  close_bucket(behind);
+  if (filled_) emit_empty_buckets(filled_->last_ms + 1, behind);
 }
 
 void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
@@ -138,10 +138,10 @@ void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t 
   if (area_is_scaled_) area_ += area_under(scaled_down(a), scaled_down(b), from_ms, to_ms);
 }
 
-void SampleDownsampler::begin(Sample first) {
+void SampleDownsampler::begin_bucket(Sample first) {
   const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
-  close(first);
-  fill(next.start_ms, first);
+  close_bucket(first);
+  emit_empty_buckets(next.start_ms, first);
   bucket_ = next;
   values_ = Accumulator(aggregator_);
   line_from_ms_ = previous_ ? std::max(next.start_ms, query_.from_ms) : first.ms;
@@ -149,7 +149,7 @@ void SampleDownsampler::begin(Sample first) {
   area_is_scaled_ = false;
 }
 
-void SampleDownsampler::close(const std::optional<Sample>& next) {
+void SampleDownsampler::close_bucket(const std::optional<Sample>& next) {
   if (!bucket_ || !previous_) return;
   if (aggregator_ != Aggregator::kTwa) return emit_bucket(bucket_->start_ms, values_.result());
   const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
@@ -161,7 +161,7 @@ void SampleDownsampler::close(const std::optional<Sample>& next) {
 
 // Gives the empty buckets between `previous_` and `next` that start before `until_ms`. They are counted before they are
 // made.
-void SampleDownsampler::fill(uint64_t until_ms, const std::optional<Sample>& next) {
+void SampleDownsampler::emit_empty_buckets(uint64_t until_ms, const std::optional<Sample>& next) {
   if (!filled_) return;
   const auto bucket_at = [&](uint64_t ms) { return bucket_of(ms, query_.bucket_ms, query_.align_ms); };
   uint64_t start_ms = std::max(bucket_ ? bucket_->end_ms : bucket_at(filled_->first_ms).start_ms, wanted_from_ms_);

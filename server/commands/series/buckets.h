@@ -70,9 +70,9 @@ class SampleDownsampler {
   bool too_many_empty() const { return too_many_empty_; }
 
  private:
-  void begin(Sample first);
-  void close(const std::optional<Sample>& next);
-  void fill(uint64_t until_ms, const std::optional<Sample>& next);
+  void begin_bucket(Sample first);
+  void close_bucket(const std::optional<Sample>& next);
+  void emit_empty_buckets(uint64_t until_ms, const std::optional<Sample>& next);
   void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
   void emit_bucket(uint64_t start_ms, double value);
 

@@ -78,7 +78,7 @@ void put_dumped(const Dumped& dumped, std::string& out) {
   out += dumped.blocks;
 }
 
-std::optional<Dumped> check_dumped(Call& call, std::string_view bytes) {
+std::optional<Dumped> parse_dumped_series(Call& call, std::string_view bytes) {
   Dumped dumped;
   Decoder in(bytes);
   const bool known = in.u8() == kPayloadFormat;
@@ -98,7 +98,7 @@ void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint
   Series series(call, key);
   series.create(dumped.options, dumped.settings);
   series.set_expiry(expire_ms);
-  const uint64_t kept_ms = kept_from_ms(call.ctx.rows);
+  const uint64_t kept_ms = keyspace_retention_start_ms(call.ctx.rows);
   Samples samples;
   for (Decoder in(dumped.blocks); !in.at_end() && call.ok() && decode_block(in.bytes(), samples); samples.clear()) {
     for (const Sample& sample : samples) {

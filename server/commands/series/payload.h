@@ -24,7 +24,7 @@ struct Dumped {
 };
 void put_dumped(const Dumped& dumped, std::string& out);  // Appends what dump_series() would, so without rules.
 // Decodes every block. Without a value the command ends, and an error was answered unless the call has failed.
-std::optional<Dumped> check_dumped(Call& call, std::string_view bytes);
+std::optional<Dumped> parse_dumped_series(Call& call, std::string_view bytes);
 // Requires: the key is absent. Samples that the keyspace's retention would hide are left out.
 void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms);
 // Adds the samples to a series without rules, and replaces those of the same times. Returns false if the command must

@@ -33,7 +33,7 @@ class QueryRun {
     const auto [from_ms, wanted_from_ms] = find_last_buckets();
     emit_buckets(from_ms, wanted_from_ms, [&](std::span<const Sample> piece) {
       all.insert(all.end(), piece.begin(), piece.end());
-      return call_.hold(piece.size_bytes());
+      return call_.reserve_memory(piece.size_bytes());
     });
     std::ranges::reverse(all);
     for (std::span<const Sample> rest = all; !rest.empty() && call_.ok();) {
@@ -187,7 +187,7 @@ void run_each_aggregator(const QuerySource& source, const Query& query, const Se
     single.aggregators = {aggregator};
     QueryRun(source, single).run([&column = columns.emplace_back(), &call](std::span<const Sample> piece) {
       column.insert(column.end(), piece.begin(), piece.end());
-      return call.hold(piece.size_bytes());
+      return call.reserve_memory(piece.size_bytes());
     });
   }
   std::vector<std::span<const Sample>> rests(columns.begin(), columns.end());

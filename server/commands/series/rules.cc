@@ -48,7 +48,7 @@ std::optional<uint64_t> nearest_time(Series& series, uint64_t from_ms, uint64_t 
 // destination then has the only copy of their buckets. A late sample at `late_ms` brings that to light if it comes
 // before all buckets of the source, and the destination has a bucket from there on that the source cannot account for.
 // Returns the time from which the source is complete then. Requires: the bucket of `late_ms` is closed.
-std::optional<uint64_t> find_complete_from(Series& source, const Rule& rule, uint64_t late_ms) {
+std::optional<uint64_t> find_start_of_complete_buckets(Series& source, const Rule& rule, uint64_t late_ms) {
   const uint64_t seen_ms = rule.seen_from_ms(source.retained_from_ms());
   const Bucket late = rule.bucket(late_ms);
   if (late_ms < seen_ms || nearest_time(source, seen_ms, late.end_ms - 1, End::kHigh)) return std::nullopt;
@@ -66,8 +66,8 @@ void exclude_incomplete_buckets(Series& source, uint64_t late_ms, uint64_t newes
   for (size_t i = 0; i < source.settings().rules.size(); ++i) {
     const Rule& rule = source.settings().rules[i];
     if (rule.bucket(late_ms).end_ms > newest_ms) continue;
-    if (const auto complete_ms = find_complete_from(source, rule, late_ms))
-      source.change_settings().rules[i].since_ms = *complete_ms;
+    if (const auto complete_ms = find_start_of_complete_buckets(source, rule, late_ms))
+      source.mutable_settings().rules[i].since_ms = *complete_ms;
   }
 }
 
@@ -90,7 +90,7 @@ uint64_t rule_start_after_deletion(Series& source, const Rule& rule, uint64_t de
 void drop_rules_without_destination(Series& source) {
   if (!source.head().has_rules || source.retained_from_ms() == 0) return;
   std::vector<Rule> rules = rules_with_existing_destination(source);
-  if (rules.size() != source.settings().rules.size()) source.change_settings().rules = std::move(rules);
+  if (rules.size() != source.settings().rules.size()) source.mutable_settings().rules = std::move(rules);
 }
 
 // Computes the buckets that have the times from `first_ms` to `last_ms`.
@@ -170,7 +170,7 @@ void apply_compaction_rules(Series& source, const Change& change) {
     if (apply_compaction_rule(source, source.settings().rules[i], change)) {
       ++i;
     } else {
-      std::vector<Rule>& rules = source.change_settings().rules;
+      std::vector<Rule>& rules = source.mutable_settings().rules;
       rules.erase(rules.begin() + static_cast<ptrdiff_t>(i));
     }
   }
@@ -214,7 +214,7 @@ uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
       series, {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
   for (size_t i = 0; reopens && i < series.settings().rules.size(); ++i) {
     const uint64_t since_ms = rule_start_after_deletion(series, series.settings().rules[i], from_ms);
-    if (since_ms != series.settings().rules[i].since_ms) series.change_settings().rules[i].since_ms = since_ms;
+    if (since_ms != series.settings().rules[i].since_ms) series.mutable_settings().rules[i].since_ms = since_ms;
   }
   return removed.count;
 }
@@ -254,7 +254,7 @@ bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view
 
 void copy_series(Series& from, Series& to, bool renames) {
   to.create_as_copy(from);
-  Settings& settings = to.change_settings();
+  Settings& settings = to.mutable_settings();
   settings.source = renames ? existing_source_key(from) : std::nullopt;
   settings.rules = renames ? rules_with_existing_destination(from) : std::vector<Rule>();
   if (!from.call().ok()) return;
@@ -262,12 +262,12 @@ void copy_series(Series& from, Series& to, bool renames) {
     return from.call().refuse(kRuleApart);
   for (const Rule& rule : settings.rules) {
     Series destination(from.call(), rule.destination, Series::Reach::kOther);
-    destination.change_settings().source = to.key();
+    destination.mutable_settings().source = to.key();
     destination.save();
   }
   if (!settings.source) return;
   Series source(from.call(), *settings.source, Series::Reach::kOther);
-  std::vector<Rule>& rules = source.change_settings().rules;
+  std::vector<Rule>& rules = source.mutable_settings().rules;
   std::erase_if(rules, [&](const Rule& rule) { return rule.destination == to.key(); });
   for (Rule& rule : rules) {
     if (rule.destination == from.key()) rule.destination = to.key();

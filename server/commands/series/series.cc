@@ -31,7 +31,7 @@ void note_removed(Series::Removed& removed, uint64_t count, uint64_t first_ms, u
 }
 
 // Removes the samples of the interval. Returns false if there were none.
-bool cut_out(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed& removed) {
+bool erase_samples_between(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed& removed) {
   const std::span<const Sample> gone = between(samples, from_ms, to_ms);
   if (gone.empty()) return false;
   note_removed(removed, gone.size(), gone.front().ms, gone.back().ms);
@@ -59,7 +59,7 @@ Series::Series(Call& call, std::string_view key, Reach reach) : call_(call), key
   key_prefix_ = access.meta_key();  // with room for the kind
   key_prefix_.pop_back();
   const KeyState state = reach == Reach::kNamed ? access.load() : access.peek();
-  call.take(state);
+  call.record_read_result(state);
   exists_ = state == KeyState::kFound;
   if (!exists_ || access.meta().encoding != Encoding::kSeries) return;
   expire_ms_ = access.meta().expire_ms;
@@ -102,27 +102,27 @@ void Series::set_options(const Options& options) {
   erase_beyond_old_retention(retained_before_ms);
 }
 
-std::string Series::own_row(char name) const {
+std::string Series::auxiliary_row_key(char name) const {
   return sharding::version_prefix(key_prefix_, sharding::RowKind::kCollection, head_.version) += name;
 }
 
-std::optional<std::string_view> Series::read_own_row(char name) {
+std::optional<std::string_view> Series::read_auxiliary_row(char name) {
   if (!call_.spend(WorkBudget::kRow)) return std::nullopt;
-  const RowResult row = call_.ctx.rows.get(own_row(name));
+  const RowResult row = call_.ctx.rows.get(auxiliary_row_key(name));
   if (row.state == RowState::kFound) return row.value;
-  call_.take(row.state == RowState::kAbsent ? KeyState::kCorrupt : KeyState::kNeedsRows);
+  call_.record_read_result(row.state == RowState::kAbsent ? KeyState::kCorrupt : KeyState::kNeedsRows);
   return std::nullopt;
 }
 
 const Settings& Series::settings() {
   if (settings_) return *settings_;
   Settings read;
-  const std::optional<std::string_view> row = read_own_row(kSettingsRow);
+  const std::optional<std::string_view> row = read_auxiliary_row(kSettingsRow);
   if (row && call_.spend(row->size() / 32) && !read.decode(*row)) call_.refuse(kCorruptRow);
   return settings_.emplace(std::move(read));
 }
 
-Settings& Series::change_settings() {
+Settings& Series::mutable_settings() {
   (void)settings();
   changed_ = settings_changed_ = true;
   return *settings_;
@@ -154,15 +154,17 @@ uint64_t Series::retained_from_ms() const {
   return retention_ms != 0 && head_.newest ? head_.newest->ms - std::min(head_.newest->ms, retention_ms) : 0;
 }
 
-uint64_t Series::visible_from_ms() const { return std::max(retained_from_ms(), kept_from_ms(call_.ctx.rows)); }
+uint64_t Series::visible_from_ms() const {
+  return std::max(retained_from_ms(), keyspace_retention_start_ms(call_.ctx.rows));
+}
 
 std::optional<Sample> Series::newest() const {
-  return head_.newest && head_.newest->ms >= kept_from_ms(call_.ctx.rows) ? head_.newest : std::nullopt;
+  return head_.newest && head_.newest->ms >= keyspace_retention_start_ms(call_.ctx.rows) ? head_.newest : std::nullopt;
 }
 
 std::string_view Series::earlier_bytes() {
   if (head_.earlier_bytes == 0) return {};
-  if (!earlier_) earlier_ = read_own_row(kOpenRow);
+  if (!earlier_) earlier_ = read_auxiliary_row(kOpenRow);
   if (earlier_ && earlier_->size() != head_.earlier_bytes) call_.refuse(kCorruptRow);
   return earlier_.value_or("");
 }
@@ -179,16 +181,16 @@ Samples Series::decode_open() {
   return {};
 }
 
-Samples Series::open_samples() {
-  end_edit();
+Samples Series::open_block_samples() {
+  write_back_edited_block();
   Samples samples = decode_open();
   if (head_.newest) samples.push_back(*head_.newest);
   return samples;
 }
 
 void Series::scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
-  end_edit();
-  from_ms = std::max(from_ms, kept_from_ms(call_.ctx.rows));
+  write_back_edited_block();
+  from_ms = std::max(from_ms, keyspace_retention_start_ms(call_.ctx.rows));
   if (!head_.newest || from_ms > to_ms) return;
   const Sample newest = *head_.newest;
   bool more = true;
@@ -246,14 +248,14 @@ std::string_view Series::refusal_of(uint64_t ms) const {
 std::string_view Series::put(Sample sample, Policy policy) {
   std::string_view error;
   if (!head_.newest || sample.ms > head_.newest->ms) {
-    end_edit();
-    if (head_.newest) append(*head_.newest);
-    seal_before(sample.ms);
+    write_back_edited_block();
+    if (head_.newest) append_to_open_block(*head_.newest);
+    seal_open_block_if_due(sample.ms);
     head_.newest = sample;
   } else if (sample.ms == head_.newest->ms) {
     error = resolve_duplicate(policy, head_.newest->value, sample.value);
   } else {
-    Edit& edit = edit_at(sample.ms);
+    Edit& edit = load_block_for_edit(sample.ms);
     const auto at = std::ranges::lower_bound(edit.samples, sample.ms, {}, &Sample::ms);
     if (at == edit.samples.end() || at->ms != sample.ms) {
       edit.samples.insert(at, sample);
@@ -263,7 +265,7 @@ std::string_view Series::put(Sample sample, Policy policy) {
       error = resolve_duplicate(policy, at->value, sample.value);
       edit.changed = edit.changed || before != *at;
     }
-    if (edit.samples.size() > 2 * block_samples_max(call_.ctx.rows)) end_edit();
+    if (edit.samples.size() > 2 * block_samples_max(call_.ctx.rows)) write_back_edited_block();
   }
   if (!error.empty()) return error;
   changed_ = true;
@@ -271,13 +273,13 @@ std::string_view Series::put(Sample sample, Policy policy) {
   return {};
 }
 
-void Series::append(Sample sample) {
-  seal_before(sample.ms);
+void Series::append_to_open_block(Sample sample) {
+  seal_open_block_if_due(sample.ms);
   if (call_.ok()) head_.open.append(head_.tail, sample);
 }
 
 // Seals the open block if a sample of that time does not belong into it.
-void Series::seal_before(uint64_t ms) {
+void Series::seal_open_block_if_due(uint64_t ms) {
   const RowView& rows = call_.ctx.rows;
   const uint32_t count = head_.open.count();
   if (count == 0) return;
@@ -291,12 +293,12 @@ void Series::seal_before(uint64_t ms) {
   ++seals_;
 }
 
-void Series::rewrite_open(std::span<const Sample> samples) {
+void Series::rewrite_open_block(std::span<const Sample> samples) {
   if (!call_.spend(2 * work_to_decode(samples.size()))) return;
   head_.open = {};
   head_.tail.clear();
   head_.earlier_bytes = 0;
-  for (const Sample& sample : samples) append(sample);
+  for (const Sample& sample : samples) append_to_open_block(sample);
   // A change near the end leaves the row of the earlier bytes as it is.
   if (earlier_ && head_.tail.size() > earlier_->size() && head_.tail.starts_with(*earlier_)) {
     head_.earlier_bytes = earlier_->size();
@@ -304,9 +306,9 @@ void Series::rewrite_open(std::span<const Sample> samples) {
   }
 }
 
-Series::Edit& Series::edit_at(uint64_t ms) {
+Series::Edit& Series::load_block_for_edit(uint64_t ms) {
   if (edit_ && ms >= edit_->from_ms && (!edit_->sealed || ms <= edit_->sealed->end_ms)) return *edit_;
-  end_edit();
+  write_back_edited_block();
   Edit& edit = edit_.emplace(Edit());
   blocks_.walk(ms, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) {
     edit.sealed = block.name;
@@ -320,12 +322,12 @@ Series::Edit& Series::edit_at(uint64_t ms) {
   return edit;
 }
 
-void Series::end_edit() {
+void Series::write_back_edited_block() {
   if (!edit_) return;
   const Edit edit = std::move(*edit_);
   edit_.reset();
   if (!edit.changed || !call_.ok()) return;
-  if (!edit.sealed) return rewrite_open(edit.samples);
+  if (!edit.sealed) return rewrite_open_block(edit.samples);
   std::span<const Sample> samples = edit.samples;
   if (samples.size() > 2 * block_samples_max(call_.ctx.rows)) {
     const std::span<const Sample> half = samples.first(samples.size() / 2);
@@ -351,7 +353,7 @@ void Series::erase_beyond_old_retention(uint64_t retained_before_ms) {
     for (const Rule& rule : settings().rules)
       complete_ms = std::min(complete_ms, rule.seen_from_ms(retained_before_ms));
     // The first sample that stays for one rule may lie within an older bucket of another rule.
-    for (Rule& rule : change_settings().rules) {
+    for (Rule& rule : mutable_settings().rules) {
       if (rule.is_cut_at(complete_ms)) rule.since_ms = rule.bucket(complete_ms).end_ms;
     }
   }
@@ -359,16 +361,16 @@ void Series::erase_beyond_old_retention(uint64_t retained_before_ms) {
 }
 
 Series::Removed Series::erase(uint64_t from_ms, uint64_t to_ms) {
-  end_edit();
+  write_back_edited_block();
   Removed removed;
   if (!head_.newest || from_ms > to_ms || from_ms > head_.newest->ms) return removed;
   erase_sealed(from_ms, to_ms, removed);
   if (to_ms >= head_.sealed_end_ms) {
-    Samples samples = open_samples();
-    if (cut_out(samples, from_ms, to_ms, removed)) {
+    Samples samples = open_block_samples();
+    if (erase_samples_between(samples, from_ms, to_ms, removed)) {
       if (samples.empty()) samples = reopen_last_block();
       head_.newest = samples.empty() ? std::nullopt : std::optional(samples.back());
-      rewrite_open(std::span(samples).first(samples.size() - (samples.empty() ? 0 : 1)));
+      rewrite_open_block(std::span(samples).first(samples.size() - (samples.empty() ? 0 : 1)));
     }
   }
   changed_ = changed_ || removed.count > 0;
@@ -384,7 +386,8 @@ void Series::erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed) {
     const bool whole = header.first_ms >= from_ms && header.last_ms <= to_ms;
     Samples rest;
     if (whole) note_removed(removed, header.count, header.first_ms, header.last_ms);
-    if (whole || (header.first_ms <= to_ms && blocks_.decode(block, rest) && cut_out(rest, from_ms, to_ms, removed)))
+    if (whole || (header.first_ms <= to_ms && blocks_.decode(block, rest) &&
+                  erase_samples_between(rest, from_ms, to_ms, removed)))
       changes.emplace_back(block.name, std::move(rest));
     at_front = at_front && whole;
     if (at_front) oldest_ms = block.name.end_ms + 1;
@@ -408,7 +411,7 @@ Samples Series::reopen_last_block() {
 }
 
 // A rule needs the whole bucket in which the retention ends.
-void Series::trim() {
+void Series::trim_blocks_beyond_retention() {
   uint64_t below_ms = retained_from_ms();
   if (seals_ == 0 || call_.ctx.rows.retention_ms != 0 || head_.oldest_ms >= below_ms) return;
   if (head_.has_rules) {
@@ -418,33 +421,33 @@ void Series::trim() {
 }
 
 // The encoder still needs the last byte.
-void Series::save_open() {
+void Series::save_open_block() {
   RowView& rows = call_.ctx.rows;
   if (head_.tail.size() > tail_bytes_max(rows)) {
     const std::string_view earlier = earlier_bytes();
     if (!call_.ok()) return;
     std::string& row = value_scratch().append(earlier).append(head_.tail, 0, head_.tail.size() - 1);
-    rows.put(own_row(kOpenRow), row);
+    rows.put(auxiliary_row_key(kOpenRow), row);
     head_.earlier_bytes = row.size();
     head_.tail.erase(0, head_.tail.size() - 1);
   } else if (has_open_row_ && head_.earlier_bytes == 0 && call_.ok()) {
-    rows.remove(own_row(kOpenRow));
+    rows.remove(auxiliary_row_key(kOpenRow));
   }
 }
 
 void Series::save() {
   if (!changed_) return;
-  end_edit();
+  write_back_edited_block();
   if (settings_changed_) update_next_bucket_close();
-  trim();
-  save_open();
+  trim_blocks_beyond_retention();
+  save_open_block();
   if (!call_.ok()) return;
   RowView& rows = call_.ctx.rows;
   if (created_) mark_key(call_.ctx, key_prefix_);
   if (settings_changed_) {
     std::string& row = value_scratch();
     settings().encode(row);
-    rows.put(own_row(kSettingsRow), row);
+    rows.put(auxiliary_row_key(kSettingsRow), row);
   }
   std::string& row = value_scratch();
   append_meta_header(row, Encoding::kSeries, expire_ms_);

@@ -44,7 +44,7 @@ class Series {
   void set_expiry(uint64_t expire_ms) { expire_ms_ = expire_ms; }
   void set_options(const Options& options);
   const Settings& settings();
-  Settings& change_settings();
+  Settings& mutable_settings();
   void update_next_bucket_close();  // Call it after a sample has closed a bucket, or the newest sample has gone.
 
   uint64_t retained_from_ms() const;  // The series' RETENTION hides the samples before this time.
@@ -52,7 +52,7 @@ class Series {
   std::optional<Sample> newest() const;
   // Visits the stored samples of an interval, also those that RETENTION hides. The times rise within each piece.
   void scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
-  Samples open_samples();  // Returns the samples that are in no sealed block.
+  Samples open_block_samples();  // Returns the samples that are in no sealed block.
 
   std::string_view refusal_of(uint64_t ms) const;  // Why no sample may have this time, or empty if one may.
   // Returns the error of the policy, or nothing. Requires: refusal_of() is empty.
@@ -69,23 +69,23 @@ class Series {
     bool changed = false;
   };
 
-  std::string own_row(char name) const;
-  std::optional<std::string_view> read_own_row(char name);
+  std::string auxiliary_row_key(char name) const;
+  std::optional<std::string_view> read_auxiliary_row(char name);
   std::string_view earlier_bytes();
   Samples decode_open();
-  void append(Sample sample);
-  void seal_before(uint64_t ms);
-  void rewrite_open(std::span<const Sample> samples);
-  Edit& edit_at(uint64_t ms);
-  void end_edit();
+  void append_to_open_block(Sample sample);
+  void seal_open_block_if_due(uint64_t ms);
+  void rewrite_open_block(std::span<const Sample> samples);
+  Edit& load_block_for_edit(uint64_t ms);
+  void write_back_edited_block();
   void scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
   Removed erase(uint64_t from_ms, uint64_t to_ms);
   void erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed);
   Samples reopen_last_block();
   void erase_beyond_old_retention(uint64_t retained_before_ms);
   void extend_idle_expiry();
-  void trim();
-  void save_open();
+  void trim_blocks_beyond_retention();
+  void save_open_block();
 
   Call& call_;
   const std::string_view key_;

@@ -43,7 +43,7 @@ void answer_range(Call& call, bool reverse) {
     if (!call.reply.has_room(0)) call.refuse(kReplyTooLong);
     return call.ok();
   });
-  if (call.ok()) call.close_array(start, count);
+  if (call.ok()) call.insert_array_header(start, count);
 }
 
 // What TS.INFO reports about the visible samples of one block.
@@ -73,7 +73,7 @@ std::vector<Chunk> chunks_of(Series& series) {
     return true;
   });
   const Head& head = series.head();
-  chunks.push_back(visible(series.open_samples(), head.earlier_bytes + head.tail.size() + sizeof(Sample)));
+  chunks.push_back(visible(series.open_block_samples(), head.earlier_bytes + head.tail.size() + sizeof(Sample)));
   return chunks;
 }
 

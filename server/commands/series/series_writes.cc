@@ -163,7 +163,7 @@ bool find_or_create(Series& series, OptionWords& words) {
   return series.found() || series.call().reject(kNotASeries);
 }
 
-void increment(Call& call, bool down) {
+void increment_newest_sample(Call& call, bool down) {
   OptionWords words(call, Syntax::kIncrement, 3);
   Sample sample;
   if (!words.parse()) return;
@@ -182,7 +182,7 @@ void increment(Call& call, bool down) {
 }
 
 // `triples` all name this series.
-void add_triples(Series& series, Argv triples) {
+void add_madd_samples(Series& series, Argv triples) {
   Call& call = series.call();
   for (; !triples.empty() && call.ok() && call.spend(2); triples = triples.subspan(3)) {
     Sample sample;
@@ -244,7 +244,7 @@ void run_alter(Call& call) {
   words.options = series.head().options;
   if (!call.ok() || !words.parse() || !series.usable()) return;
   change_options(series, words.options);
-  if (words.names_settings()) words.apply(series.change_settings());
+  if (words.names_settings()) words.apply(series.mutable_settings());
   series.save();
   notify(call.ctx, kModuleEvent, "ts.alter", call.argv[1]);
   call.reply.ok();
@@ -273,13 +273,13 @@ void run_madd(Call& call) {
     size_t words = 3;
     while (words < rest.size() && rest[words] == rest[0]) words += 3;
     Series series(call, rest[0]);
-    add_triples(series, rest.first(words));
+    add_madd_samples(series, rest.first(words));
     rest = rest.subspan(words);
   }
 }
 
-void run_incrby(Call& call) { increment(call, false); }
-void run_decrby(Call& call) { increment(call, true); }
+void run_incrby(Call& call) { increment_newest_sample(call, false); }
+void run_decrby(Call& call) { increment_newest_sample(call, true); }
 
 void run_del(Call& call) {
   uint64_t from_ms = 0, to_ms = 0;
@@ -311,10 +311,10 @@ void run_createrule(Call& call) {
   const uint64_t retained_ms = source.retained_from_ms(), cut_end_ms = rule.bucket(retained_ms).end_ms;
   if (rule.is_cut_at(retained_ms) && cut_end_ms < next_ms) rule.since_ms = cut_end_ms;
   rules.push_back(std::move(rule));
-  source.change_settings().rules = std::move(rules);
-  source.change_settings().source.reset();
-  destination.change_settings().rules.clear();
-  destination.change_settings().source = source.key();
+  source.mutable_settings().rules = std::move(rules);
+  source.mutable_settings().source.reset();
+  destination.mutable_settings().rules.clear();
+  destination.mutable_settings().source = source.key();
   source.save();
   destination.save();
   notify(call.ctx, kModuleEvent, "ts.createrule:src", call.argv[1]);
@@ -326,9 +326,9 @@ void run_deleterule(Call& call) {
   Series source(call, call.argv[1]), destination(call, call.argv[2]);
   if (!source.usable() || !destination.usable()) return;
   const auto leads_there = [&](const Rule& rule) { return rule.destination == destination.key(); };
-  if (std::erase_if(source.change_settings().rules, leads_there) == 0 || destination.settings().source != source.key())
+  if (std::erase_if(source.mutable_settings().rules, leads_there) == 0 || destination.settings().source != source.key())
     return call.reply.error("ERR TSDB: compaction rule does not exist");
-  destination.change_settings().source.reset();
+  destination.mutable_settings().source.reset();
   source.save();
   destination.save();
   notify(call.ctx, kModuleEvent, "ts.deleterule:src", call.argv[1]);

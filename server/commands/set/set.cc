@@ -15,7 +15,7 @@ void save_set(Collection& set, std::string_view event) {
   set.announce(event);
 }
 
-void change_members(Call& call, bool wanted) {
+void add_or_remove_members(Call& call, bool wanted) {
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   const Argv members = call.argv.subspan(2);
@@ -28,7 +28,7 @@ void change_members(Call& call, bool wanted) {
 
 void answer_members(Collection& set) {
   set.call().reply.set(set.count);
-  visit_set(set, [&](std::string_view member) { return set.call().item(member); });
+  visit_set(set, [&](std::string_view member) { return set.call().reply_bulk(member); });
 }
 
 // Returns false if the command must stop.
@@ -48,7 +48,7 @@ void answer_combined_sets(Call& call, Algebra algebra) {
   size_t count = 0;
   const auto write = [&](std::string_view member) {
     ++count;
-    return call.item(member);
+    return call.reply_bulk(member);
   };
   if (!combine_sets(call, algebra, call.argv.subspan(1), write)) return;
   std::string header;
@@ -61,7 +61,7 @@ void store_combined_sets(Call& call, Algebra algebra, std::string_view event) {
   std::vector<std::string> members;
   const auto collect = [&](std::string_view member) {
     members.emplace_back(member);
-    return call.hold(member.size());
+    return call.reserve_memory(member.size());
   };
   if (!combine_sets(call, algebra, call.argv.subspan(2), collect)) return;
   target.drop();
@@ -73,8 +73,8 @@ void store_combined_sets(Call& call, Algebra algebra, std::string_view event) {
 
 }  // namespace
 
-void run_sadd(Call& call) { change_members(call, true); }
-void run_srem(Call& call) { change_members(call, false); }
+void run_sadd(Call& call) { add_or_remove_members(call, true); }
+void run_srem(Call& call) { add_or_remove_members(call, false); }
 
 void run_scard(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
@@ -114,7 +114,7 @@ void run_spop(Call& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   if (!counted && !set.exists()) return call.reply.null();
@@ -126,7 +126,7 @@ void run_spop(Call& call) {
     return;
   }
   if (counted) call.reply.set(popped);
-  pop_members(set, popped, [&](std::string_view member) { call.item(member); });
+  pop_members(set, popped, [&](std::string_view member) { call.reply_bulk(member); });
   if (popped > 0) save_set(set, "spop");
 }
 
@@ -140,7 +140,7 @@ void run_srandmember(Call& call) {
   if (!counted && !set.exists()) return call.reply.null();
   const std::vector<uint64_t> places = random_member_indexes(set, count);
   if (counted) call.reply.array(places.size());
-  for (const uint64_t place : places) call.item(member_at(set, place));
+  for (const uint64_t place : places) call.reply_bulk(member_at(set, place));
 }
 
 void run_sscan(Call& call) { scan_members(call, Encoding::kSet); }
@@ -154,12 +154,12 @@ void run_sdiffstore(Call& call) { store_combined_sets(call, Algebra::kDifference
 
 void run_sintercard(Call& call) {
   int64_t number = 0, limit = 0, count = 0;
-  if (!call.at_least(1, 1, number, "ERR numkeys should be greater than 0")) return;
+  if (!call.integer_at_least(1, 1, number, "ERR numkeys should be greater than 0")) return;
   const auto keys = static_cast<size_t>(number);
   if (keys > call.argv.size() - 2) return call.reply.error("ERR Number of keys can't be greater than number of args");
   for (size_t at = 2 + keys; at < call.argv.size(); at += 2) {
     if (!call.is(at, "LIMIT") || at + 1 == call.argv.size()) return call.reply.error(kSyntaxError);
-    if (!call.at_least(at + 1, 0, limit, "ERR LIMIT can't be negative")) return;
+    if (!call.integer_at_least(at + 1, 0, limit, "ERR LIMIT can't be negative")) return;
   }
   const auto tally = [&](std::string_view) { return ++count != limit; };
   if (combine_sets(call, Algebra::kIntersection, call.argv.subspan(2, keys), tally)) call.reply.integer(count);

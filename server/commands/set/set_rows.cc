@@ -10,7 +10,7 @@ namespace {
 constexpr uint64_t kIntegerSetMax = 512;
 constexpr uint64_t kPoppedOneByOne = 64;
 
-std::string place_row(uint64_t place) {
+std::string member_index_row_name(uint64_t place) {
   std::string name{'p', static_cast<char>(place >> 32)};
   put_big_u32(name, static_cast<uint32_t>(place));
   return name;
@@ -20,7 +20,7 @@ void put_member(Collection& set, std::string_view row, std::string_view member, 
   std::string value;
   put_varint(value, place);
   set.put(row, value);
-  set.put(place_row(place), member);
+  set.put(member_index_row_name(place), member);
 }
 
 void count_new_member(Collection& set, std::string_view member) {
@@ -52,7 +52,7 @@ void remove_member(Collection& set, std::string_view member, uint64_t place) {
     put_member(set, member_row(last), last, place);
   }
   set.remove(member_row(member));
-  set.remove(place_row(set.count));
+  set.remove(member_index_row_name(set.count));
 }
 
 // A pop looks up two rows and writes four. For a large share it is cheaper to read the set in order, and to write what
@@ -67,7 +67,7 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
       --count;
       see(member);
     } else {
-      call.hold(staying.emplace_back(member).size());
+      call.reserve_memory(staying.emplace_back(member).size());
     }
     return unseen > 0 && call.ok();
   });
@@ -80,7 +80,7 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
 
 bool set_membership(Collection& set, std::string_view member, bool wanted) {
   if (const PackedItems* members = set.packed()) {
-    const size_t index = packed_index(*members, Encoding::kSet, member);
+    const size_t index = packed_lower_bound(*members, Encoding::kSet, member);
     if ((index < members->size() && (*members)[index] == member) == wanted) return false;
     wanted ? add_packed_member(set, index, member) : remove_member(set, member, index);
     return true;
@@ -100,7 +100,7 @@ void fill_set(Collection& set, std::span<const std::string> members) {
 
 std::string member_at(Collection& set, uint64_t place) {
   if (const PackedItems* members = set.packed()) return std::string((*members)[place]);
-  const auto member = set.get(place_row(place));
+  const auto member = set.get(member_index_row_name(place));
   if (!member) set.call().refuse(kCorruptRow);
   return std::string(member.value_or(""));
 }

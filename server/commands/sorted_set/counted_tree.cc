@@ -12,7 +12,7 @@ constexpr size_t kLeafKeys = 48, kFanOut = 96;
 constexpr size_t kInnerBytes = 4096;
 
 // A change replicates the whole leaf, so leaves are small. Long keys get more room, or the tree would grow deep.
-bool is_heavy_leaf(size_t keys, size_t bytes) {
+bool leaf_needs_split(size_t keys, size_t bytes) {
   constexpr size_t kLeafBytes = 256, kFewKeys = 8, kBytesOfFewKeys = 512;
   return keys > 1 && bytes > (keys > kFewKeys ? kLeafBytes : kBytesOfFewKeys);
 }
@@ -24,7 +24,7 @@ uint64_t total_of(std::span<const TreeEntry> entries) {
 }
 
 // The shortest string above `below` that is not above `key`.
-std::string_view separator(std::string_view below, std::string_view key) {
+std::string_view shortest_separator(std::string_view below, std::string_view key) {
   return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
 }
 
@@ -37,7 +37,7 @@ void prefetch_lines(std::string_view row) {
 
 std::span<const TreeEntry> span_of(const TreeEntries& entries) { return {entries.data(), entries.size()}; }
 
-TreeEntries toggled(const TreeNode& leaf, std::span<const std::string> keys) {
+TreeEntries entries_with_keys_toggled(const TreeNode& leaf, std::span<const std::string> keys) {
   TreeEntries after;
   after.reserve(leaf.size() + keys.size());
   size_t next = 0;
@@ -87,7 +87,7 @@ void CountedTree::clear() {
 
 // Empty if its rows are missing. Each node is checked against the count that its parent has for it. Without counts,
 // the count of an entry only tells whether its node exists.
-TreeNode CountedTree::load(size_t level, Entry node) {
+TreeNode CountedTree::load_node(size_t level, Entry node) {
   if (node.count == 0) return {};
   const size_t depth = shape_.height - level;
   if (depth < path_.size() && path_[depth].name == node.key) return path_[depth].node;
@@ -109,7 +109,7 @@ uint64_t CountedTree::rank(std::string_view key) {
   uint64_t lower = 0;
   Entry entry = root();
   for (size_t level = size_t{shape_.height} + 1; level-- > 0;) {
-    const TreeNode node = load(level, entry);
+    const TreeNode node = load_node(level, entry);
     const size_t below = node.lower_bound(key);
     if (below == 0) return lower;
     entry = node[below - 1];
@@ -136,7 +136,7 @@ void CountedTree::walk(Walk how, const Visit& visit) {
 // passed.
 bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& visit) {
   Call& call = rows_.call();
-  const TreeNode node = load(level, entry);
+  const TreeNode node = load_node(level, entry);
   if (node.size() == 0 || (level == 0 && !call.ok())) {
     constexpr uint64_t kKeysGuessed = 8;
     return (how.expected -= std::min(how.expected, shape_.counted ? entry.count : kKeysGuessed)) > 0;
@@ -160,9 +160,9 @@ void CountedTree::write() {
   if (!rows_.call().ok() || toggled_.empty()) return;
   if (toggled_.size() > 1) std::sort(toggled_.begin(), toggled_.end());
   Entries top;
-  change(shape_.height, root(), {toggled_.data(), toggled_.size()}, top);
+  toggle_keys_in_subtree(shape_.height, root(), {toggled_.data(), toggled_.size()}, top);
   path_.clear();
-  while (top.size() > 1) store(++shape_.height, {}, span_of(std::exchange(top, {})), {}, top);
+  while (top.size() > 1) split_and_write_nodes(++shape_.height, {}, span_of(std::exchange(top, {})), {}, top);
   shape_.keys = shape_.counted && !top.empty() ? top[0].count : shape_.keys + added_;
   if (top.empty()) shape_ = {.counted = shape_.counted};
   added_ = 0;
@@ -170,19 +170,20 @@ void CountedTree::write() {
 }
 
 // Appends the nodes that take the place of `entry`: none, itself, or several.
-void CountedTree::change(size_t level, Entry entry, Keys keys, Entries& replacement) {
-  const TreeNode node = load(level, entry);
+void CountedTree::toggle_keys_in_subtree(size_t level, Entry entry, Keys keys, Entries& replacement) {
+  const TreeNode node = load_node(level, entry);
   if (node.size() == 0 && entry.count > 0) return;
   if (level == 0 && toggle_in_leaf(entry, node, keys)) return replacement.push_back(entry);
   Entries after;
   if (level == 0) {
-    after = toggled(node, keys);
+    after = entries_with_keys_toggled(node, keys);
     added_ += after.size() - node.size();
   } else if (change_children(level, entry, node, keys, after)) {
     return replacement.push_back(entry);
   }
   if (rows_.call().ok())
-    after.empty() ? remove_node(level, entry.key) : store(level, entry.key, span_of(after), node, replacement);
+    after.empty() ? remove_node(level, entry.key)
+                  : split_and_write_nodes(level, entry.key, span_of(after), node, replacement);
 }
 
 // The fast path for inserting, erasing or replacing one key when the leaf neither splits nor becomes empty. Returns
@@ -201,7 +202,7 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
   const size_t to = from + (removes ? 1 : 0), size = leaf.size() - (to - from) + (added.empty() ? 0 : 1);
   const size_t bytes = leaf.keys(0, from).size() + added.size() + leaf.keys(to, leaf.size()).size();
   std::string& row = value_scratch();
-  if (size == 0 || size > kLeafKeys || is_heavy_leaf(size, bytes) || !leaf.write_keys_with(from, to, added, row))
+  if (size == 0 || size > kLeafKeys || leaf_needs_split(size, bytes) || !leaf.write_keys_with(from, to, added, row))
     return false;
   rows_.put(node_row(kKeysPart, 0, entry.key), row);
   entry.count = size;
@@ -220,7 +221,7 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
     const Entry child = above > 0 ? node[above - 1] : Entry{entry.key, 0};
     const Keys taken(keys.begin(),
                      above == node.size() ? keys.end() : std::lower_bound(keys.begin(), keys.end(), node.key(above)));
-    change(level - 1, child, taken, made);
+    toggle_keys_in_subtree(level - 1, child, taken, made);
     // Forget the cached nodes whose rows are rewritten.
     path_.resize(std::min<size_t>(path_.size(), shape_.height - level + 1));
     if (above > 0 && taken.size() == all && made.size() == 1) {
@@ -243,22 +244,22 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
 
 // Halves the entries until they fit. The lowest part keeps the name, and is written last: the entries point into its
 // row.
-void CountedTree::store(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before,
-                        Entries& nodes) {
+void CountedTree::split_and_write_nodes(size_t level, std::string_view name, std::span<const Entry> entries,
+                                        const TreeNode& before, Entries& nodes) {
   std::vector<std::span<const Entry>> lower;
   const auto first = std::ssize(nodes);
   for (;;) {
     size_t bytes = 0;
     for (const Entry& entry : entries) bytes += entry.key.size();
-    const bool heavy = level == 0 ? is_heavy_leaf(entries.size(), bytes) : bytes > kInnerBytes && entries.size() > 3;
+    const bool heavy = level == 0 ? leaf_needs_split(entries.size(), bytes) : bytes > kInnerBytes && entries.size() > 3;
     if (heavy || entries.size() > (level == 0 ? kLeafKeys : kFanOut)) {
       entries = entries.subspan(lower.emplace_back(entries.first(entries.size() / 2)).size());
       continue;
     }
     if (lower.empty()) break;
     const std::string_view lowest = entries.front().key;
-    const auto own =
-        rows_.call().ctx.rows.keep(std::string(level == 0 ? separator(lower.back().back().key, lowest) : lowest));
+    const auto own = rows_.call().ctx.rows.keep(
+        std::string(level == 0 ? shortest_separator(lower.back().back().key, lowest) : lowest));
     nodes.push_back(put_node(level, own, entries, {}));
     entries = lower.back();
     lower.pop_back();

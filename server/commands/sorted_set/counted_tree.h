@@ -57,13 +57,13 @@ class CountedTree {
 
   Entry root() const { return {{}, shape_.keys}; }
   std::string_view node_row(char part, size_t level, std::string_view name);
-  TreeNode load(size_t level, Entry node);
+  TreeNode load_node(size_t level, Entry node);
   bool toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys);
   bool walk_node(size_t level, Entry entry, Walk& how, const Visit& visit);
-  void change(size_t level, Entry entry, Keys keys, Entries& replacement);
+  void toggle_keys_in_subtree(size_t level, Entry entry, Keys keys, Entries& replacement);
   bool change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after);
-  void store(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before,
-             Entries& nodes);
+  void split_and_write_nodes(size_t level, std::string_view name, std::span<const Entry> entries,
+                             const TreeNode& before, Entries& nodes);
   Entry put_node(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before);
   void remove_node(size_t level, std::string_view name);
 

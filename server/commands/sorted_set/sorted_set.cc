@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-std::string_view add_error(const AddOptions& options, size_t arguments) {
+std::string_view zadd_options_error(const AddOptions& options, size_t arguments) {
   if (arguments == 0 || arguments % 2 != 0) return kSyntaxError;
   if (options.only_new && options.only_old) return "ERR XX and NX options at the same time are not compatible";
   if (options.only_new + options.only_higher + options.only_lower > 1) {
@@ -29,7 +29,8 @@ void parse_and_add(Call& call, AddOptions options) {
     if (word == std::end(words)) break;
     *word->second = true;
   }
-  if (const auto error = add_error(options, call.argv.size() - at); !error.empty()) return call.reply.error(error);
+  if (const auto error = zadd_options_error(options, call.argv.size() - at); !error.empty())
+    return call.reply.error(error);
   std::vector<std::pair<double, std::string_view>> members;
   for (; at < call.argv.size(); at += 2) {
     if (!parse_score(call.argv[at], members.emplace_back(0, call.argv[at + 1]).first))
@@ -70,7 +71,7 @@ std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
   std::vector<std::string> popped;
   set.walk({.from = end, .expected = count}, [&](std::string_view key) {
     popped.emplace_back(key);
-    return popped.size() < count && set.rows.call().hold(key.size());
+    return popped.size() < count && set.rows.call().reserve_memory(key.size());
   });
   2 * count < set.size() ? set.erase(popped) : set.erase_ranks({end == End::kLow ? 0 : set.size() - count, count});
   set.save(end == End::kLow ? "zpopmin" : "zpopmax");
@@ -88,7 +89,7 @@ void pop_from_sorted_sets(Call& call, bool blocking) {
 }
 
 void pop_one_from_sorted_sets(Call& call, End end) {
-  if (!call.timeout(call.argv.size() - 1)) return;
+  if (!call.check_timeout_argument(call.argv.size() - 1)) return;
   pop_from_first<SortedSet>(call, call.argv.subspan(1, call.argv.size() - 2),
                             [&](std::string_view key, SortedSet& set) {
                               call.reply.array(3);
@@ -102,9 +103,10 @@ void pop_sorted_set(Call& call, End end) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
   SortedSet set(call, call.argv[1]);
-  if (set.usable()) answer_scored(call, pop_scored(set, end, count), counted ? with_scores(call, true) : Scores::kFlat);
+  if (set.usable())
+    answer_scored(call, pop_scored(set, end, count), counted ? score_reply_format(call, true) : Scores::kFlat);
 }
 
 }  // namespace
@@ -147,7 +149,7 @@ void run_zrandmember(Call& call) {
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   if (!counted && set.size() == 0) return call.reply.null();
-  const Scores scores = with_scores(call, scored);
+  const Scores scores = score_reply_format(call, scored);
   const std::vector<uint64_t> ranks = random_member_indexes(set.rows, count);
   if (counted) call.reply.array(scored_items(ranks.size(), scores));
   if (ranks.size() * WorkBudget::kSeek < set.size()) {
@@ -155,7 +157,8 @@ void run_zrandmember(Call& call) {
     return;
   }
   std::vector<std::string> all;
-  set.walk({.expected = set.size()}, [&](std::string_view key) { return call.hold(all.emplace_back(key).size()); });
+  set.walk({.expected = set.size()},
+           [&](std::string_view key) { return call.reserve_memory(all.emplace_back(key).size()); });
   for (size_t i = 0; i < ranks.size() && call.ok(); ++i) write_scored(call, all[ranks[i]], scores);
 }
 

@@ -27,12 +27,12 @@ class ScoredAlgebra {
     combine(algebra_, sources_, [&](std::string_view member, std::span<SourceValue> values) {
       if (wanted_ == Wanted::kCount) return ++count != limit_;
       keys.push_back(order_key(aggregate(values), member));
-      return call_.spend(WorkBudget::kRow) && call_.hold(member.size());
+      return call_.spend(WorkBudget::kRow) && call_.reserve_memory(member.size());
     });
     if (wanted_ == Wanted::kCount) return call_.reply.integer(count);
     std::ranges::sort(keys);
     if (wanted_ == Wanted::kStore) return store_scored(call_, call_.argv[1], keys, store_event());
-    answer_scored(call_, keys, with_scores(call_, scored_));
+    answer_scored(call_, keys, score_reply_format(call_, scored_));
   }
 
  private:
@@ -80,7 +80,7 @@ class ScoredAlgebra {
       return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject(kSyntaxError);
     }
     if (wanted_ == Wanted::kCount && left > 0 && call_.is(word, "LIMIT")) {
-      return call_.at_least(at_++, 0, limit_, "ERR LIMIT can't be negative");
+      return call_.integer_at_least(at_++, 0, limit_, "ERR LIMIT can't be negative");
     }
     scored_ = wanted_ == Wanted::kMembers && call_.is(word, "WITHSCORES");
     return scored_ || call_.reject(kSyntaxError);

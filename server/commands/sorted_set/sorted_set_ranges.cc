@@ -28,7 +28,7 @@ bool parse_score_bound(std::string_view text, End end, std::string& bound) {
   char* rest = nullptr;
   const double score = std::strtod(terminated.c_str(), &rest);
   if (*rest != '\0' || std::isnan(score)) return false;
-  Interval equal = names_under(order_key(score));
+  Interval equal = interval_with_prefix(order_key(score));
   bound = std::move(open == (end == End::kLow) ? equal.to : equal.from);
   return true;
 }
@@ -45,7 +45,7 @@ std::string member_bound(std::string_view text, End end, double score) {
 }
 
 // Whether the member lies in front of the place that a bound names.
-bool precedes(std::string_view member, std::string_view bound, End end) {
+bool precedes_lex_bound(std::string_view member, std::string_view bound, End end) {
   if (bound[0] == '-' || bound[0] == '+') return bound[0] == '+';
   return (bound[0] == '(') == (end == End::kLow) ? member <= bound.substr(1) : member < bound.substr(1);
 }
@@ -57,7 +57,7 @@ std::string binary_search_lex_bound(SortedSet& set, std::string_view text, End e
   for (uint64_t low = 0, high = set.size(); low < high && set.rows.call().ok();) {
     const uint64_t middle = low + (high - low) / 2;
     std::string key = set.key_at(middle);
-    if (precedes(member_of(key), text, end)) {
+    if (precedes_lex_bound(member_of(key), text, end)) {
       low = middle + 1;
     } else {
       high = middle;
@@ -108,15 +108,15 @@ bool parse_range_query(Call& call, RangeQuery& query) {
   return parse_range_bounds(call, query);
 }
 
-bool has_one_score(SortedSet& set) {
+bool all_scores_are_equal(SortedSet& set) {
   return set.size() < 2 || score_of(set.key_at(0)) == score_of(set.key_at(set.size() - 1));
 }
 
 // A range by member has a meaning only if the order of the names is that of the set.
-Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
+Interval order_key_interval_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kScore) return query.keys;
   if (query.by == By::kRank || set.size() == 0) return {"", std::string(CountedTree::kAboveAll)};
-  if (!has_one_score(set))
+  if (!all_scores_are_equal(set))
     return {binary_search_lex_bound(set, query.min, End::kLow), binary_search_lex_bound(set, query.max, End::kHigh)};
   const double score = score_of(set.key_at(0));
   return {member_bound(query.min, End::kLow, score), member_bound(query.max, End::kHigh, score)};
@@ -124,7 +124,7 @@ Interval keys_of_query(SortedSet& set, const RangeQuery& query) {
 
 Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
   if (query.by == By::kRank) return slice_of(query.start, query.stop, set.size());
-  const Interval keys = keys_of_query(set, query);
+  const Interval keys = order_key_interval_of_query(set, query);
   if (keys.from >= keys.to) return {};
   const uint64_t first = set.rank(keys.from), behind = set.rank(keys.to);
   return set.rows.call().ok() ? Slice{first, behind - first} : Slice();
@@ -132,8 +132,8 @@ Slice ranks_of_query(SortedSet& set, const RangeQuery& query) {
 
 // With unequal scores, members outside a lexicographic range can lie between its ends. This detects them.
 bool is_outside_lex_range(std::string_view key, const RangeQuery& query) {
-  return query.by == By::kMember &&
-         (precedes(member_of(key), query.min, End::kLow) || !precedes(member_of(key), query.max, End::kHigh));
+  return query.by == By::kMember && (precedes_lex_bound(member_of(key), query.min, End::kLow) ||
+                                     !precedes_lex_bound(member_of(key), query.max, End::kHigh));
 }
 
 void visit_range(SortedSet& set, const RangeQuery& query, const auto& visit) {
@@ -141,7 +141,7 @@ void visit_range(SortedSet& set, const RangeQuery& query, const auto& visit) {
   Slice slice{static_cast<uint64_t>(query.offset), static_cast<uint64_t>(query.limit)};
   if (query.by == By::kRank) slice = slice_of(query.start, query.stop, set.size());
   if (slice.count == 0) return;
-  const Interval keys = keys_of_query(set, query);
+  const Interval keys = order_key_interval_of_query(set, query);
   if (!set.rows.call().ok()) return;
   set.walk({keys.from, keys.to, *query.from, slice.first, std::min(slice.count, kRangeRowsAtFirst)},
            [&](std::string_view key) { return is_outside_lex_range(key, query) || (visit(key) && --slice.count > 0); });
@@ -151,7 +151,7 @@ std::vector<std::string> collect_range(SortedSet& set, const RangeQuery& query) 
   std::vector<std::string> keys;
   visit_range(set, query, [&](std::string_view key) {
     keys.emplace_back(key);
-    return set.rows.call().hold(key.size());
+    return set.rows.call().reserve_memory(key.size());
   });
   return keys;
 }
@@ -160,14 +160,14 @@ void answer_range(Call& call, RangeQuery query) {
   if (!parse_range_query(call, query)) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
-  const Scores scores = with_scores(call, query.scored);
+  const Scores scores = score_reply_format(call, query.scored);
   const size_t start = call.reply.size();
   size_t count = 0;
   visit_range(set, query, [&](std::string_view key) {
     ++count;
     return write_scored(call, key, scores);
   });
-  call.close_array(start, scored_items(count, scores));
+  call.insert_array_header(start, scored_items(count, scores));
 }
 
 void count_range(Call& call, RangeQuery query) {
@@ -182,7 +182,7 @@ void remove_range(Call& call, RangeQuery query, std::string_view event) {
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   const uint64_t before = set.size();
-  if (query.by == By::kMember && !has_one_score(set)) {
+  if (query.by == By::kMember && !all_scores_are_equal(set)) {
     const std::vector<std::string> keys = collect_range(set, query);
     if (!keys.empty() && call.ok()) set.erase(keys);
   } else if (const Slice ranks = ranks_of_query(set, query); ranks.count > 0 && call.ok()) {

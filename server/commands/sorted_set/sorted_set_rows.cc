@@ -62,14 +62,14 @@ void write_double(RespWriter& reply, std::string_view text) {
   reply.buffer().append(",").append(text).append("\r\n");
 }
 
-Scores with_scores(const Call& call, bool wanted) {
+Scores score_reply_format(const Call& call, bool wanted) {
   if (!wanted) return Scores::kWithout;
   return call.reply.proto() == 3 ? Scores::kPaired : Scores::kFlat;
 }
 
 bool write_scored(Call& call, std::string_view order_key, Scores scores) {
   if (scores == Scores::kPaired) call.reply.array(2);
-  if (!call.item(member_of(order_key))) return false;
+  if (!call.reply_bulk(member_of(order_key))) return false;
   if (scores != Scores::kWithout) write_score(call.reply, score_of(order_key));
   return true;
 }
@@ -98,7 +98,7 @@ std::optional<double> SortedSet::score(std::string_view member) {
 
 uint64_t SortedSet::rank(std::string_view key) {
   const PackedItems* items = rows.packed();
-  return items != nullptr ? packed_index(*items, Encoding::kSortedSet, key) : order_.rank(key);
+  return items != nullptr ? packed_lower_bound(*items, Encoding::kSortedSet, key) : order_.rank(key);
 }
 
 std::string SortedSet::key_at(uint64_t rank) {
@@ -120,7 +120,7 @@ void SortedSet::clear() {
   order_.clear();
 }
 
-void SortedSet::add_rows(std::string key) {
+void SortedSet::insert_member_rows(std::string key) {
   rows.put(member_row(member_of(key)), std::string_view(key).substr(0, sizeof(double)));
   order_.toggle(std::move(key));
   ++rows.count;
@@ -139,14 +139,14 @@ void SortedSet::set(std::string_view member, std::optional<double> before, doubl
   }
   std::string key = order_key(score, member);
   if (items == nullptr) {
-    add_rows(std::move(key));
+    insert_member_rows(std::move(key));
   } else if (items->insert(rank(key), key, rows.call().ctx.rows.packed_bytes_max)) {
     rows.call().spend(WorkBudget::kRow / 2);
     ++rows.count;
   } else {
     const PackedItems earlier = rows.unpack();
-    for (size_t i = 0; i < earlier.size(); ++i) add_rows(std::string(earlier[i]));
-    add_rows(std::move(key));
+    for (size_t i = 0; i < earlier.size(); ++i) insert_member_rows(std::string(earlier[i]));
+    insert_member_rows(std::move(key));
   }
   rows.outgrown = rows.outgrown || size() > kInlineFieldsMax || member.size() > kInlineItemBytesMax;
 }
@@ -167,7 +167,7 @@ void SortedSet::erase(std::span<const std::string> order_keys) {
 void SortedSet::collect(Slice ranks, std::vector<std::string>& order_keys) {
   if (ranks.count == 0) return;
   walk({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
-    return rows.call().hold(order_keys.emplace_back(key).size()) && --ranks.count > 0;
+    return rows.call().reserve_memory(order_keys.emplace_back(key).size()) && --ranks.count > 0;
   });
 }
 

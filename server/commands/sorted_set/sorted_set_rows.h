@@ -24,7 +24,7 @@ void write_score(RespWriter& reply, double score);
 
 enum class Scores : uint8_t { kWithout, kFlat, kPaired };
 // What WITHSCORES means in the protocol of the call.
-Scores with_scores(const Call& call, bool wanted);
+Scores score_reply_format(const Call& call, bool wanted);
 inline size_t scored_items(size_t members, Scores scores) { return scores == Scores::kFlat ? 2 * members : members; }
 bool write_scored(Call& call, std::string_view order_key, Scores scores);
 void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores);
@@ -62,7 +62,7 @@ class SortedSet {
   Collection rows;
 
  private:
-  void add_rows(std::string key);
+  void insert_member_rows(std::string key);
   void erase_packed(std::string_view key);
 
   CountedTree order_;  // It is empty while the set is packed.

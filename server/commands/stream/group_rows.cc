@@ -65,7 +65,7 @@ std::string no_such_group(std::string_view key, std::string_view group) {
 }
 
 std::vector<std::string> group_names(Stream& stream) {
-  std::vector<std::string> names = stream.rows.names(names_under({&kGroupPart, 1}), End::kLow, stream.groups);
+  std::vector<std::string> names = stream.rows.names(interval_with_prefix({&kGroupPart, 1}), End::kLow, stream.groups);
   for (std::string& name : names) name.erase(0, 1);
   return names;
 }
@@ -95,12 +95,13 @@ Group::Group(Stream& stream, std::string_view name)
 void Group::save() {
   // A leader that does not know the new cluster level yet still maintains indexes that an earlier leader has begun.
   if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kPendingIndexesLevel) indexed_ = Indexed::kPartly;
-  if (indexed_ == Indexed::kPartly) extend_indexes();
+  if (indexed_ == Indexed::kPartly) backfill_pending_indexes();
   if (lowest_gone_ && !is_index_complete(std::nullopt)) {
     for (const Delivery& lowest : deliveries({.limit = 1})) pending_.low = lowest.id;
   }
   write_index(std::nullopt, pending_);
-  if (indexed_ == Indexed::kButFirst && consumer_count_ > 1) extend_indexes();  // It walks the index just written.
+  if (indexed_ == Indexed::kButFirst && consumer_count_ > 1)
+    backfill_pending_indexes();  // It walks the index just written.
   std::string value;
   put_varint(value, number_);
   put_id(value, last_id);
@@ -111,7 +112,7 @@ void Group::save() {
   if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kButFirst) put_id(value, unindexed_);
   if (indexed_ == Indexed::kButFirst) put_bytes(value, first_consumer_);
   rows_.put(row_, value);
-  if (has_backdated_) rows_.remove(prefix(kClaimPart));
+  if (has_backdated_) rows_.remove(row_prefix(kClaimPart));
   for (auto& [name, consumer] : loaded_) {
     write_index(name, consumer.pending);
     value.clear();
@@ -121,17 +122,17 @@ void Group::save() {
       put_optional(value, consumer.active_ms);
       put_shape(value, consumer.pending.index);
     }
-    rows_.put(prefix(kConsumerPart) + name, value);
+    rows_.put(row_prefix(kConsumerPart) + name, value);
   }
 }
 
 std::string Group::index_prefix(std::optional<std::string_view> consumer) const {
-  std::string out = prefix(kIndexPart);
+  std::string out = row_prefix(kIndexPart);
   put_optional(out, consumer.transform(&std::string_view::size));
   return out.append(consumer.value_or(""));
 }
 
-IdIndex& Group::changed_index(std::optional<std::string_view> consumer, const Pending& pending) {
+IdIndex& Group::index_for_update(std::optional<std::string_view> consumer, const Pending& pending) {
   const std::string name = index_prefix(consumer);
   // No command asks for the rank of a pending id, but older builds check the counts.
   CountedTree::Shape shape = pending.index;
@@ -146,16 +147,16 @@ bool Group::is_index_complete(std::optional<std::string_view> consumer) const {
 void Group::toggle_in_indexes(const Delivery& delivery, bool of_group) {
   const bool reached = delivery.id < unindexed_;
   if (of_group && (reached || is_index_complete(std::nullopt)))
-    changed_index(std::nullopt, pending_).toggle(delivery.id);
+    index_for_update(std::nullopt, pending_).toggle(delivery.id);
   if (!reached && !is_index_complete(delivery.consumer)) return;
   const Consumer* holder = find(delivery.consumer);
   if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
-  changed_index(delivery.consumer, holder->pending).toggle(delivery.id);
+  index_for_update(delivery.consumer, holder->pending).toggle(delivery.id);
 }
 
 // A step takes more deliveries than its command has added or moved, so the indexes catch up. It also grows with those
 // that the command has passed over, so that few commands pay for the lack of an index.
-void Group::extend_indexes() {
+void Group::backfill_pending_indexes() {
   const uint64_t step = kIndexedInOneStep + handled_;
   std::vector<Delivery> next = deliveries({.low = unindexed_, .limit = step + 1});
   const bool is_last = next.size() <= step;
@@ -174,7 +175,7 @@ void Group::write_index(std::optional<std::string_view> consumer, Pending& pendi
   if (is_index_complete(consumer) && pending.index.keys != pending.count) rows_.call().refuse(kCorruptRow);
 }
 
-std::string Group::prefix(char part) const {
+std::string Group::row_prefix(char part) const {
   std::string out(1, part);
   put_varint(out, number_);
   return out;
@@ -189,10 +190,10 @@ void Group::create() {
 
 void Group::destroy() {
   rows_.remove(row_);
-  rows_.remove(prefix(kClaimPart));
-  rows_.discard(prefix(kConsumerPart));
-  rows_.discard(prefix(kDeliveryPart));
-  if (indexed_ != Indexed::kNone) rows_.discard(prefix(kIndexPart));
+  rows_.remove(row_prefix(kClaimPart));
+  rows_.discard(row_prefix(kConsumerPart));
+  rows_.discard(row_prefix(kDeliveryPart));
+  if (indexed_ != Indexed::kNone) rows_.discard(row_prefix(kIndexPart));
   --stream_.groups;
 }
 
@@ -217,17 +218,18 @@ void Group::advance(StreamId id) {
 
 Consumer* Group::find(std::string_view name) {
   if (const auto known = loaded_.find(name); known != loaded_.end()) return &known->second;
-  const auto value = rows_.get(prefix(kConsumerPart).append(name));
+  const auto value = rows_.get(row_prefix(kConsumerPart).append(name));
   return value ? &loaded_.emplace(name, decode_consumer(rows_.call(), *value)).first->second : nullptr;
 }
 
 std::map<std::string, Consumer> Group::consumers() {
   std::map<std::string, Consumer> all;
-  const std::string part = prefix(kConsumerPart);
-  rows_.scan(names_under(part), {.expected = consumer_count_ + 1}, [&](std::string_view row, std::string_view value) {
-    all.emplace(row.substr(part.size()), decode_consumer(rows_.call(), value));
-    return true;
-  });
+  const std::string part = row_prefix(kConsumerPart);
+  rows_.scan(interval_with_prefix(part), {.expected = consumer_count_ + 1},
+             [&](std::string_view row, std::string_view value) {
+               all.emplace(row.substr(part.size()), decode_consumer(rows_.call(), value));
+               return true;
+             });
   return all;
 }
 
@@ -262,14 +264,14 @@ uint64_t Group::remove_consumer(std::string_view name) {
   const std::vector<Delivery> held = deliveries({.consumer = name});
   for (const Delivery& delivery : held) acknowledge(delivery);
   if (auto gone = loaded_.extract(std::string(name))) write_index(name, gone.mapped().pending);
-  rows_.remove(prefix(kConsumerPart).append(name));
+  rows_.remove(row_prefix(kConsumerPart).append(name));
   if (--consumer_count_ > 0 && indexed_ == Indexed::kButFirst && name == first_consumer_) indexed_ = Indexed::kAll;
   return held.size();
 }
 
 std::optional<Delivery> Group::delivery(StreamId id) {
   if (pending_.count == 0 || id < pending_.low || id > pending_.high) return std::nullopt;
-  const auto value = rows_.get(id_row(prefix(kDeliveryPart), id));
+  const auto value = rows_.get(id_row(row_prefix(kDeliveryPart), id));
   return value ? std::optional(decode_delivery(rows_.call(), id, *value)) : std::nullopt;
 }
 
@@ -295,7 +297,7 @@ std::vector<Delivery> Group::deliveries(const Filter& filter) {
 }
 
 ClaimSearch Group::claim_search() {
-  const auto value = rows_.get(prefix(kClaimPart));
+  const auto value = rows_.get(row_prefix(kClaimPart));
   if (!value) return {};
   Decoder in(*value);
   const ClaimSearch search{in.varint(), get_id(in)};
@@ -307,12 +309,12 @@ void Group::set_claim_search(const ClaimSearch& search) {
   std::string value;
   put_varint(value, search.oldest_ms);
   put_id(value, search.after);
-  rows_.put(prefix(kClaimPart), value);
+  rows_.put(row_prefix(kClaimPart), value);
 }
 
 void Group::scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see) {
-  const Interval rows{id_row(prefix(kDeliveryPart), std::max({filter.low, among.low, pending_.low})),
-                      next_name(id_row(prefix(kDeliveryPart), std::min(filter.high, among.high)))};
+  const Interval rows{id_row(row_prefix(kDeliveryPart), std::max({filter.low, among.low, pending_.low})),
+                      next_name(id_row(row_prefix(kDeliveryPart), std::min(filter.high, among.high)))};
   rows_.scan(rows, {filter.from, std::min(filter.limit, kDeliveriesAtFirst)},
              [&](std::string_view row, std::string_view value) {
                return see(decode_delivery(rows_.call(), id_of_row(row), value));
@@ -356,7 +358,7 @@ bool Group::walk_index(std::optional<std::string_view> owner, CountedTree::Shape
   return goes_on && rows_.call().ok();
 }
 
-void Group::release(const Delivery& delivery) {
+void Group::decrement_pending_counts(const Delivery& delivery) {
   Consumer* holder = find(delivery.consumer);
   if (holder == nullptr) return rows_.call().refuse(kCorruptRow);
   --holder->pending.count;
@@ -367,7 +369,7 @@ void Group::deliver(const std::optional<Delivery>& before, const Delivery& now) 
   touch_or_create_consumer(now.consumer);
   has_backdated_ = has_backdated_ || age_ms(now.time_ms) != 0;
   if (!before) return add_delivery(now);
-  release(*before);
+  decrement_pending_counts(*before);
   if (before->consumer != now.consumer) {
     ++handled_;
     toggle_in_indexes(*before, false);
@@ -389,13 +391,13 @@ void Group::put_delivery(const Delivery& delivery) {
   put_bytes(value, delivery.consumer);
   put_varint(value, delivery.time_ms);
   put_varint(value, delivery.count);
-  rows_.put(id_row(prefix(kDeliveryPart), delivery.id), value);
+  rows_.put(id_row(row_prefix(kDeliveryPart), delivery.id), value);
 }
 
 void Group::acknowledge(const Delivery& delivery) {
-  release(delivery);
+  decrement_pending_counts(delivery);
   toggle_in_indexes(delivery, true);
-  rows_.remove(id_row(prefix(kDeliveryPart), delivery.id));
+  rows_.remove(id_row(row_prefix(kDeliveryPart), delivery.id));
   lowest_gone_ = lowest_gone_ || delivery.id == pending_.low;
 }
 

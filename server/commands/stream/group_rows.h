@@ -96,10 +96,10 @@ class Group {
   enum class Indexed : uint8_t { kNone, kPartly, kButFirst, kAll };
   using SeeDelivery = std::function<bool(Delivery)>;
 
-  std::string prefix(char part) const;
+  std::string row_prefix(char part) const;
   Consumer* find(std::string_view name);
   void count_new_consumer(std::string_view name);
-  void release(const Delivery& delivery);
+  void decrement_pending_counts(const Delivery& delivery);
   void put_delivery(const Delivery& delivery);
   void scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
   void walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
@@ -107,9 +107,9 @@ class Group {
                   const SeeDelivery& see);
   std::string index_prefix(std::optional<std::string_view> consumer) const;
   bool is_index_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
-  IdIndex& changed_index(std::optional<std::string_view> consumer, const Pending& pending);
+  IdIndex& index_for_update(std::optional<std::string_view> consumer, const Pending& pending);
   void toggle_in_indexes(const Delivery& delivery, bool of_group);
-  void extend_indexes();
+  void backfill_pending_indexes();
   void write_index(std::optional<std::string_view> consumer, Pending& pending);
 
   Stream& stream_;

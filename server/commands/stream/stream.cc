@@ -71,13 +71,13 @@ uint64_t trim_by_reference_policy(Stream& stream, OnReference rule, StreamId hig
   for (uint64_t piece = std::min(count, kFirstPieceIds); going.size() < count && call.ok(); piece *= 4) {
     const std::vector<StreamId> ids = stream.ids(low, highest, piece);
     for (size_t i = 0; i < ids.size() && going.size() < count; ++i) {
-      if (references.release(ids[i]) && call.hold(sizeof(StreamId))) going.push_back(ids[i]);
+      if (references.release(ids[i]) && call.reserve_memory(sizeof(StreamId))) going.push_back(ids[i]);
     }
     if (ids.size() < piece || ids.back() == highest) break;
     low = ids.back().next();
   }
   references.save();
-  stream.trim_each(going);
+  stream.trim_listed_entries(going);
   return going.size();
 }
 

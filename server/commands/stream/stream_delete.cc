@@ -21,7 +21,7 @@ bool parse_deletion(Call& call, size_t at, Deletion& deletion) {
     }
     if (!call.is(at, "IDS") || at + 1 == call.argv.size()) return call.reject(kSyntaxError);
     int64_t count = 0;
-    if (!call.at_least(at + 1, 1, count, "ERR Number of IDs must be a positive integer")) return false;
+    if (!call.integer_at_least(at + 1, 1, count, "ERR Number of IDs must be a positive integer")) return false;
     at += 2;
     if (static_cast<size_t>(count) > call.argv.size() - at)
       return call.reject("ERR The `numids` parameter must match the number of arguments");

@@ -43,7 +43,7 @@ bool create_group_or_set_id(Call& call, const Stream& stream, Group& group, cons
 }
 
 // CREATECONSUMER and DELCONSUMER. False: nothing has changed.
-bool change_consumer(Call& call, Group& group) {
+bool create_or_delete_consumer(Call& call, Group& group) {
   const bool create = call.is(1, "CREATECONSUMER");
   const std::string_view name = call.argv[4];
   const bool changes = create == (group.consumer(name) == nullptr);
@@ -75,7 +75,7 @@ void run_xgroup(Call& call) {
   }
   if (!group.exists() && !call.is(1, "CREATE")) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
   const bool places = call.is(1, "CREATE") || call.is(1, "SETID");
-  if (!(places ? create_group_or_set_id(call, stream, group, options) : change_consumer(call, group))) return;
+  if (!(places ? create_group_or_set_id(call, stream, group, options) : create_or_delete_consumer(call, group))) return;
   group.save();
   stream.save();
   if (places) stream.rows.announce(call.is(1, "CREATE") ? "xgroup-create" : "xgroup-setid");

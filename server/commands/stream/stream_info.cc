@@ -7,20 +7,20 @@ namespace cairn::server {
 namespace {
 constexpr int64_t kListedByDefault = 10;
 
-void number_field(Call& call, std::string_view name, std::optional<uint64_t> value) {
+void write_named_number(Call& call, std::string_view name, std::optional<uint64_t> value) {
   call.reply.bulk(name);
   value ? call.count(*value) : call.reply.null();
 }
 
-void text_field(Call& call, std::string_view name, std::string_view value) {
+void write_named_text(Call& call, std::string_view name, std::string_view value) {
   call.reply.bulk(name);
-  call.item(value);
+  call.reply_bulk(value);
 }
 
-void write_progress(Call& call, const Group& group) {
-  text_field(call, "last-delivered-id", group.last_id.text());
-  number_field(call, "entries-read", group.entries_read);
-  number_field(call, "lag", group.lag());
+void write_group_read_position(Call& call, const Group& group) {
+  write_named_text(call, "last-delivered-id", group.last_id.text());
+  write_named_number(call, "entries-read", group.entries_read);
+  write_named_number(call, "lag", group.lag());
 }
 
 void answer_consumers(Call& call, Stream& stream) {
@@ -29,9 +29,9 @@ void answer_consumers(Call& call, Stream& stream) {
   call.reply.array(group.consumer_count());
   for (const auto& [name, consumer] : group.consumers()) {
     call.reply.map(4);
-    text_field(call, "name", name);
-    number_field(call, "pending", consumer.pending.count);
-    number_field(call, "idle", group.age_ms(consumer.seen_ms));
+    write_named_text(call, "name", name);
+    write_named_number(call, "pending", consumer.pending.count);
+    write_named_number(call, "idle", group.age_ms(consumer.seen_ms));
     call.reply.bulk("inactive");
     consumer.active_ms ? call.count(group.age_ms(*consumer.active_ms)) : call.reply.integer(-1);
   }
@@ -42,22 +42,22 @@ void answer_groups(Call& call, Stream& stream) {
   for (const std::string& name : group_names(stream)) {
     const Group group(stream, name);
     call.reply.map(6);
-    text_field(call, "name", name);
-    number_field(call, "consumers", group.consumer_count());
-    number_field(call, "pending", group.pending().count);
-    write_progress(call, group);
+    write_named_text(call, "name", name);
+    write_named_number(call, "consumers", group.consumer_count());
+    write_named_number(call, "pending", group.pending().count);
+    write_group_read_position(call, group);
   }
 }
 
 void write_deliveries(Call& call, Group& group, const Pending& pending, const Group::Filter& filter) {
-  number_field(call, "pel-count", pending.count);
+  write_named_number(call, "pel-count", pending.count);
   call.reply.bulk("pending");
   const std::vector<Delivery> listed = group.deliveries(filter);
   call.reply.array(listed.size());
   for (const Delivery& delivery : listed) {
     call.reply.array(filter.consumer ? 3 : 4);
     call.reply.bulk(delivery.id.text());
-    if (!filter.consumer) call.item(delivery.consumer);
+    if (!filter.consumer) call.reply_bulk(delivery.consumer);
     call.count(delivery.time_ms);
     call.count(delivery.count);
   }
@@ -66,15 +66,15 @@ void write_deliveries(Call& call, Group& group, const Pending& pending, const Gr
 void write_full_group(Call& call, Stream& stream, std::string_view group_name, uint64_t limit) {
   Group group(stream, group_name);
   call.reply.map(7);
-  text_field(call, "name", group_name);
-  write_progress(call, group);
+  write_named_text(call, "name", group_name);
+  write_group_read_position(call, group);
   write_deliveries(call, group, group.pending(), {.limit = limit});
   call.reply.bulk("consumers");
   call.reply.array(group.consumer_count());
   for (const auto& [name, consumer] : group.consumers()) {
     call.reply.map(5);
-    text_field(call, "name", name);
-    number_field(call, "seen-time", consumer.seen_ms);
+    write_named_text(call, "name", name);
+    write_named_number(call, "seen-time", consumer.seen_ms);
     call.reply.bulk("active-time");
     consumer.active_ms ? call.count(*consumer.active_ms) : call.reply.integer(-1);
     write_deliveries(call, group, consumer.pending, {.limit = limit, .consumer = name});
@@ -89,15 +89,15 @@ void answer_stream(Call& call, Stream& stream) {
   int64_t count = kListedByDefault;
   if (counted && !call.integer(5, count)) return;
   call.reply.map(full ? 9 : 10);
-  number_field(call, "length", stream.size());
-  number_field(call, "radix-tree-keys", 0);
-  number_field(call, "radix-tree-nodes", 0);
-  text_field(call, "last-generated-id", stream.last_id().text());
-  text_field(call, "max-deleted-entry-id", stream.highest_deleted.text());
-  number_field(call, "entries-added", stream.added);
-  text_field(call, "recorded-first-entry-id", stream.first_id().text());
+  write_named_number(call, "length", stream.size());
+  write_named_number(call, "radix-tree-keys", 0);
+  write_named_number(call, "radix-tree-nodes", 0);
+  write_named_text(call, "last-generated-id", stream.last_id().text());
+  write_named_text(call, "max-deleted-entry-id", stream.highest_deleted.text());
+  write_named_number(call, "entries-added", stream.added);
+  write_named_text(call, "recorded-first-entry-id", stream.first_id().text());
   if (!full) {
-    number_field(call, "groups", stream.groups);
+    write_named_number(call, "groups", stream.groups);
     for (const End end : {End::kLow, End::kHigh}) {
       call.reply.bulk(end == End::kLow ? "first-entry" : "last-entry");
       if (stream.write_entries(kLowestId, kHighestId, end, 1).empty()) call.reply.null();

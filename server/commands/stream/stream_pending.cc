@@ -44,7 +44,7 @@ void answer_pending_summary(Call& call, Group& group) {
   call.reply.array(consumers.size());
   for (const auto& [name, consumer] : consumers) {
     call.reply.array(2);
-    call.item(name);
+    call.reply_bulk(name);
     call.reply.bulk(std::to_string(consumer.pending.count));
   }
 }
@@ -129,7 +129,7 @@ bool parse_auto_claim(Call& call, Claim& claim, StreamId& start, int64_t& wanted
       continue;
     }
     if (!call.is(at, "COUNT") || at + 1 == call.argv.size()) return call.reject(kSyntaxError);
-    if (!call.at_least(++at, 1, wanted, kBadCount)) return false;
+    if (!call.integer_at_least(++at, 1, wanted, kBadCount)) return false;
     if (wanted > kAutoClaimsMax) return call.reject(kBadCount);
   }
   return true;
@@ -149,7 +149,7 @@ struct Release {
 
 bool parse_released_ids(Call& call, size_t& at, std::vector<StreamId>& ids) {
   int64_t count = 0;
-  if (!call.at_least(++at, 1, count, "ERR numids must be a positive integer")) return false;
+  if (!call.integer_at_least(++at, 1, count, "ERR numids must be a positive integer")) return false;
   if (not_below_zero(count) >= call.argv.size() - at) return call.reject("ERR number of IDs doesn't match numids");
   for (ids.clear(); count > 0; --count) {
     if (!read_id(call, ++at, ids.emplace_back())) return false;
@@ -225,7 +225,7 @@ void run_xpending(Call& call) {
   for (const Delivery& delivery : found) {
     call.reply.array(4);
     call.reply.bulk(delivery.id.text());
-    call.item(delivery.consumer);
+    call.reply_bulk(delivery.consumer);
     call.count(named.group.age_ms(delivery.time_ms));
     call.count(delivery.count);
   }
@@ -247,7 +247,7 @@ void run_xclaim(Call& call) {
   size_t claimed = 0;
   for (const StreamId id : ids)
     claimed += claim_entry(call, named, claim, id, named.group.delivery(id)) == Claimed::kYes;
-  call.close_array(start, claimed);
+  call.insert_array_header(start, claimed);
   named.save();
 }
 

@@ -29,7 +29,7 @@ class StreamRead {
     size_t served = 0;
     for (size_t i = 0; i < keys_.size() && !call_.ctx.rows.work.exceeded(); ++i) served += serve(keys_[i], after[i]);
     if (served == 0) return call_.reply.null_array();
-    call_.close_array(start, served);
+    call_.insert_array_header(start, served);
     if (call_.reply.proto() == 3) call_.reply.buffer()[start] = '%';
   }
 
@@ -121,7 +121,7 @@ class StreamRead {
     const size_t count = !grouped_ ? write_after(stream, *after, limit_).size()
                          : history ? write_history(stream, *after)
                                    : write_new(stream);
-    call_.close_array(entries_start, count);
+    call_.insert_array_header(entries_start, count);
     if (count > 0 || history) return true;
     call_.reply.rollback(start);
     return false;

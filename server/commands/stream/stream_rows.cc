@@ -56,7 +56,7 @@ std::string Stream::entry_prefix() const {
   return prefix;
 }
 
-Interval Stream::entries(StreamId low, StreamId high) const {
+Interval Stream::entry_row_interval(StreamId low, StreamId high) const {
   if (size() == 0) return {};
   if (std::max(low, first_) > std::min(high, last_)) return {};
   // No row lies above the last id, so use a constant bound there. The last id may change before a retry, and a page
@@ -67,7 +67,7 @@ Interval Stream::entries(StreamId low, StreamId high) const {
 
 std::optional<StreamId> Stream::newest_entry() {
   if (fields(last_)) return last_;
-  return rows.name_at(entries(first_, last_), End::kHigh).transform(id_of_row);
+  return rows.name_at(entry_row_interval(first_, last_), End::kHigh).transform(id_of_row);
 }
 
 std::optional<std::string_view> Stream::fields(StreamId id) {
@@ -77,7 +77,7 @@ std::optional<std::string_view> Stream::fields(StreamId id) {
 
 std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
   std::vector<StreamId> found;
-  rows.scan(entries(low, high), {End::kLow, limit, false}, [&](std::string_view row, std::string_view) {
+  rows.scan(entry_row_interval(low, high), {End::kLow, limit, false}, [&](std::string_view row, std::string_view) {
     found.push_back(id_of_row(row));
     return found.size() < limit;
   });
@@ -87,7 +87,7 @@ std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
 void Stream::visit_all(StreamId from, const std::function<bool(StreamId, Argv)>& visit) {
   if (!rows.call().expect(size())) return;
   std::vector<std::string_view> words;
-  rows.scan(entries(from, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
+  rows.scan(entry_row_interval(from, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
     Decoder in(fields);
     const uint64_t items = in.varint();
     if (!read_words(in.rest(), words) || words.size() != items) rows.call().refuse(kCorruptRow);
@@ -103,7 +103,7 @@ void Stream::write_entry(StreamId id, std::optional<std::string_view> fields, st
   Decoder in(*fields);
   uint64_t items = in.varint();
   call.reply.array(items);
-  for (; items > 0 && in.ok(); --items) call.item(in.bytes());
+  for (; items > 0 && in.ok(); --items) call.reply_bulk(in.bytes());
   for (const uint64_t number : numbers) call.count(number);
   if (!in.ok()) call.refuse(kCorruptRow);
 }
@@ -111,7 +111,7 @@ void Stream::write_entry(StreamId id, std::optional<std::string_view> fields, st
 std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End from, uint64_t limit,
                                             std::span<const uint64_t> numbers) {
   std::vector<StreamId> ids;
-  rows.scan(entries(low, high), {from, std::min(limit, kEntriesAtFirst)},
+  rows.scan(entry_row_interval(low, high), {from, std::min(limit, kEntriesAtFirst)},
             [&](std::string_view row, std::string_view fields) {
               write_entry(ids.emplace_back(id_of_row(row)), fields, numbers);
               return ids.size() < limit && rows.call().ok();
@@ -121,7 +121,7 @@ std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End fro
 
 void Stream::answer_entries(StreamId low, StreamId high, End from, uint64_t limit) {
   const size_t start = rows.call().reply.size();
-  rows.call().close_array(start, write_entries(low, high, from, limit).size());
+  rows.call().insert_array_header(start, write_entries(low, high, from, limit).size());
 }
 
 void Stream::rewrite(StreamId id, Argv fields) {
@@ -153,11 +153,11 @@ bool Stream::erase(StreamId id) {
   rows.remove(id_row(entry_prefix(), id));
   --rows.count;
   highest_deleted = std::max(highest_deleted, id);
-  if (id == first_) set_first(rows.name_at(entries(id, last_), End::kLow));
+  if (id == first_) set_first(rows.name_at(entry_row_interval(id, last_), End::kLow));
   return true;
 }
 
-void Stream::trim_each(std::span<const StreamId> going) {
+void Stream::trim_listed_entries(std::span<const StreamId> going) {
   if (going.empty()) return;
   const std::vector<StreamId> first = ids(first_, going.back(), going.size());
   if (!rows.call().ok()) return;
@@ -174,7 +174,7 @@ uint64_t Stream::count_below(StreamId id, uint64_t limit) {
   if (id <= first_) return 0;
   if (id > last_) return std::min(size(), limit);
   uint64_t count = 0;
-  rows.scan(entries(first_, id.previous()), {.values = false},
+  rows.scan(entry_row_interval(first_, id.previous()), {.values = false},
             [&](std::string_view, std::string_view) { return ++count < limit; });
   return count;
 }
@@ -184,7 +184,7 @@ void Stream::trim(uint64_t count) {
   for (; count > 0 && count <= kTrimmedOneByOne && fields(first_.next()); --count, --rows.count)
     rows.remove(id_row(entry_prefix(), std::exchange(first_, first_.next())));
   if (count == 0) return;
-  const Interval all = entries(first_, last_);
+  const Interval all = entry_row_interval(first_, last_);
   rows.count -= count;
   std::optional<std::string> survivor;
   if (count <= kTrimmedOneByOne) {

@@ -44,7 +44,7 @@ class Stream {
   bool erase(StreamId id);
   // Removes the entries with the sorted ids `going`. Those before the first remaining entry count as trimmed, and not
   // as deletions from the middle.
-  void trim_each(std::span<const StreamId> going);
+  void trim_listed_entries(std::span<const StreamId> going);
   uint64_t count_below(StreamId id, uint64_t limit);
   void trim(uint64_t count);  // Removes the oldest entries. Requires: count <= size().
   void set_last_id(StreamId id);
@@ -62,7 +62,7 @@ class Stream {
 
  private:
   std::string entry_prefix() const;
-  Interval entries(StreamId low, StreamId high) const;
+  Interval entry_row_interval(StreamId low, StreamId high) const;
   void set_first(const std::optional<std::string>& row);
 
   StreamId first_, last_;    // Rows below `first_` are trimmed entries, and are ignored.

@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 // A change that is too large for a shared log entry writes the string anew, since those chunks go ahead of the command.
-StringEditor::Pages StringEditor::choose_pages(uint64_t written_bytes) const {
+StringEditor::Pages StringEditor::choose_page_kind(uint64_t written_bytes) const {
   const StringSizes sizes(ctx_.rows);
   if (length_ > kStringBytesMax) return Pages::kPatches;
   if (!key_.chunked()) {
@@ -20,7 +20,7 @@ StringEditor::Pages StringEditor::choose_pages(uint64_t written_bytes) const {
   return std::max(written_bytes, length_ - key_.text_size()) <= sizes.entry_max ? Pages::kChunks : Pages::kWhole;
 }
 
-void StringEditor::lay_out() {
+void StringEditor::update_layout_for_edit() {
   if (!key_.chunked()) layout_.chunk_bytes = StringSizes(ctx_.rows).chunk_bytes();
   if (kind_ == Pages::kPatches && !layout_.patched())
     layout_.patch_bytes = StringSizes::patch_bytes(layout_.chunk_bytes);
@@ -28,7 +28,7 @@ void StringEditor::lay_out() {
   page_bytes_ = kind_ == Pages::kPatches ? layout_.patch_bytes : layout_.chunk_bytes;
 }
 
-void StringEditor::list_pages(std::span<const ByteRange> ranges) {
+void StringEditor::collect_affected_pages(std::span<const ByteRange> ranges) {
   const auto add = [&](uint64_t from, uint64_t to) {
     for (uint64_t number = from / page_bytes_; from < to && number * page_bytes_ < to; ++number) {
       if (pages_.empty() || pages_.back().number != number) pages_.push_back({.number = number});
@@ -83,10 +83,10 @@ Answered StringEditor::load(std::span<const ByteRange> ranges) {
   }
   CAIRN_ASSERT(length_ <= kBitmapBytesMax);
   if (key_.chunked()) layout_ = key_.layout();
-  kind_ = choose_pages(written_bytes);
+  kind_ = choose_page_kind(written_bytes);
   if (kind_ == Pages::kWhole) return load_whole(written_bytes != 0);
-  lay_out();
-  list_pages(ranges);
+  update_layout_for_edit();
+  collect_affected_pages(ranges);
   const uint64_t bytes = pages_.size() * (page_bytes_ + key_.meta_key().size());
   if (written_bytes != 0 && bytes > kSharedEntryMax.bytes)
     return length_ <= kStringBytesMax ? load_whole(true) : fail(ctx_, kTooManyPatches);

@@ -51,9 +51,9 @@ class StringEditor {
     std::string changed = {};  // Empty: nothing was written.
   };
 
-  Pages choose_pages(uint64_t written_bytes) const;
-  void lay_out();
-  void list_pages(std::span<const ByteRange> ranges);
+  Pages choose_page_kind(uint64_t written_bytes) const;
+  void update_layout_for_edit();
+  void collect_affected_pages(std::span<const ByteRange> ranges);
   KeyState read_pages();
   Answered load_whole(bool writes);
   Page& page_at(uint64_t offset);

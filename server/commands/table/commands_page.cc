@@ -14,7 +14,7 @@
 namespace cairn::server {
 namespace {
 
-std::string_view scope(const CommandSpec& spec) {
+std::string_view command_scope_name(const CommandSpec& spec) {
   switch (spec.place) {
     case CommandPlace::kConnection: return spec.session == SessionCommand::kWatch ? "keys" : "node";
     case CommandPlace::kScript:
@@ -29,14 +29,14 @@ std::string_view scope(const CommandSpec& spec) {
 
 // A row of the table of differences, or nothing. `spec`: of a command or subcommand.
 template <class Spec>
-std::string difference(const std::string& name, const Spec& spec) {
+std::string redis_difference_table_row(const std::string& name, const Spec& spec) {
   if (spec.differs.empty()) return {};
   const std::string arguments = table_cell(arguments_text(parse_arguments(spec.arguments)));
   return fmt::format("| {}{}{} | {} |\n", name, arguments.empty() ? "" : " ", arguments, spec.differs);
 }
 
 // Rows of a table that list `names` behind the cells `first`.
-std::string name_rows(const std::string& first, const std::vector<std::string_view>& names) {
+std::string table_rows_listing_names(const std::string& first, const std::vector<std::string_view>& names) {
   constexpr size_t kLineMax = 120, kPunctuation = 4;
   std::string rows, row;
   for (const std::string_view name : names) {
@@ -116,16 +116,16 @@ std::string commands_page() {
   std::string commands, subcommands, differences;
   for (const CommandSpec& spec : command_table()) {
     const std::string name(spec.name);
-    by_family_and_scope[fmt::format("{} | {}", spec.group, scope(spec))].push_back(spec.name);
-    differences += difference(name, spec);
+    by_family_and_scope[fmt::format("{} | {}", spec.group, command_scope_name(spec))].push_back(spec.name);
+    differences += redis_difference_table_row(name, spec);
     std::vector<std::string_view> below;
     for (const SubcommandSpec& sub : subcommands_of(spec)) {
       below.push_back(sub.name);
-      differences += difference(name + " " + std::string(sub.name), sub);
+      differences += redis_difference_table_row(name + " " + std::string(sub.name), sub);
     }
-    subcommands += name_rows(name, below);
+    subcommands += table_rows_listing_names(name, below);
   }
-  for (const auto& [cells, names] : by_family_and_scope) commands += name_rows(cells, names);
+  for (const auto& [cells, names] : by_family_and_scope) commands += table_rows_listing_names(cells, names);
   return fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size()) +
          fmt::format(kCommandTables, commands, subcommands, differences) + unsupported_section() + std::string(kTimes);
 }

@@ -14,7 +14,7 @@ BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& 
       transactions_(transactions),
       words_(call.argv.begin(), call.argv.end()),
       attempts_(waited ? 1 : 0) {
-  const Wait wait = wait_of(*call.spec, call.argv).value_or(Wait());
+  const Wait wait = parse_blocking_wait(*call.spec, call.argv).value_or(Wait());
   keys_.assign(wait.keys.begin(), wait.keys.end());
   takes_ = wait.takes();
   recheck_interval_ = wait.recheck_interval();
@@ -70,14 +70,14 @@ void BlockedAcross::await_key_changes(TransactionReadCache& rows) {
                          key = of_range.first](std::string_view reply) {
       const auto alive = weak.lock();
       // Return a key reservation that no further attempt is going to use.
-      if (!(alive && key_changed(attempt, reply)) && reply == kKeyReserved)
+      if (!(alive && schedule_retry_on_key_change(attempt, reply)) && reply == kKeyReserved)
         sender.send(kListenStep, key, {client, {}, {}, {}});
     };
     sender.send(kListenStep, of_range.first, {client, {}, of_range.second, {}}, report);
   }
 }
 
-bool BlockedAcross::key_changed(uint64_t attempt, std::string_view reply) {
+bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_view reply) {
   if (end_ || has_left()) return false;
   if (attempt != attempts_ || changed_) return changed_;
   if (reply.starts_with('-')) {

@@ -21,7 +21,7 @@ class BlockedAcross final : public BlockedCommand {
   void attempt() override;
   void on_attempt_reply(std::string_view reply, TransactionReadCache* rows);
   void await_key_changes(TransactionReadCache& rows);
-  bool key_changed(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
+  bool schedule_retry_on_key_change(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
 
   TransactionCoordinator& transactions_;
   std::vector<std::string> words_, keys_;

@@ -52,11 +52,11 @@ LogIndex BlockedInRange::known_commit_index() const {
 void BlockedInRange::attempt() {
   if (ticket_.mode != BlockingTicket::Mode::kWait) return;
   if (end_) ticket_.mode = BlockingTicket::Mode::kLastTry;
-  if (end_ || (under_way_ <= 1 && verdict_.empty())) return send();
+  if (end_ || (under_way_ <= 1 && verdict_.empty())) return send_attempt();
   schedule(std::min(loop_.now() + kFirstRenewal, deadline_));
 }
 
-void BlockedInRange::send() {
+void BlockedInRange::send_attempt() {
   if (under_way_ == 0 && range_router_.has_split(call_.place)) return reroute();
   if (const RangeId now = range_router_.range_at(call_.place, key_).value_or(range_);
       now != range_ && under_way_ == 0) {
@@ -116,7 +116,7 @@ void BlockedInRange::on_attempt_reply(uint64_t attempt, std::string_view reply) 
   if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
   record_reply(attempt, reply);
   if (--under_way_ > 0) return;
-  if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send();
+  if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send_attempt();
   finish_with_verdict();
 }
 
@@ -176,7 +176,7 @@ void BlockedInRange::finish_with_verdict() {
 }
 
 void BlockedInRange::connection_closed() {
-  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) != BlockingTicket::Mode::kWithdraw) send();
+  if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) != BlockingTicket::Mode::kWithdraw) send_attempt();
 }
 
 }  // namespace cairn::server

@@ -36,7 +36,7 @@ class BlockedInRange final : public BlockedCommand {
   // How far the local replica has applied the range's log. 0 if there is no local replica.
   storage::AppliedPosition last_applied() const;
   LogIndex known_commit_index() const;  // A lower bound of the commit index of the range's log.
-  void send();
+  void send_attempt();
   void reroute();
   void on_attempt_reply(uint64_t attempt, std::string_view reply);
   void on_unqueued_reply(uint64_t attempt);

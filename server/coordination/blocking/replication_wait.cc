@@ -20,7 +20,7 @@ ReplicationWait::ReplicationWait(BlockedConnections& table, const ReplyTarget& t
 }
 
 void ReplicationWait::attempt() {
-  if (end_) return end_ == Unblock::kError ? finish_without_element() : answer();
+  if (end_) return end_ == Unblock::kError ? finish_without_element() : reply_with_replica_count();
   const Duration pause = std::exchange(pause_, std::clamp(2 * pause_, kMillisecond, kPollPauseMax));
   schedule(std::min(loop_.now() + pause, deadline_));
   if (pause == 0 || unanswered_ > 0) return;
@@ -44,10 +44,11 @@ void ReplicationWait::on_range_status(Range& range, std::string_view reply) {
     range.followers =
         std::ranges::count_if(status->consensus.peers, [&](const auto& peer) { return peer.match >= range.wanted; });
   }
-  if (--unanswered_ == 0 && (committed() || !request_.needs_local) && followers() >= request_.followers) answer();
+  if (--unanswered_ == 0 && (committed() || !request_.needs_local) && followers() >= request_.followers)
+    reply_with_replica_count();
 }
 
-void ReplicationWait::answer() {
+void ReplicationWait::reply_with_replica_count() {
   std::string text;
   RespWriter reply(text, 2);
   request_.answer(followers(), reply, committed());

@@ -29,7 +29,7 @@ class ReplicationWait final : public BlockedCommand {
   };
   void attempt() override;
   void on_range_status(Range& range, std::string_view reply);
-  void answer();
+  void reply_with_replica_count();
   int64_t followers() const { return std::ranges::min_element(ranges_, {}, &Range::followers)->followers; }
   bool committed() const { return std::ranges::all_of(ranges_, &Range::committed); }
 

@@ -80,7 +80,7 @@ void KeyspaceEvictor::on_peer_report(NodeId from, const EvictionRanksFrame& fram
 
 void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
   if (std::exchange(evaluating_own_, false)) return;
-  balance_.wrote(bytes);
+  balance_.record_written_bytes(bytes);
   written_ += bytes;
   large_key_bytes_ = std::max<uint64_t>(large_key_bytes_, bytes);
   const auto own = led_.find(replica.range());
@@ -129,9 +129,9 @@ void KeyspaceEvictor::measure_and_evict() {
   report_to_peers();
   search_.plan_survey(ticked_);
   if (balance_.own_excess() > 0) {
-    evict();
+    evict_chosen_victims();
   } else if (search_.needs_survey() && balance_.own_evictable_bytes() > 0) {
-    search_.advance(estimate_victim_count(balance_.own_excess()));
+    search_.sample_next_page(estimate_victim_count(balance_.own_excess()));
   }
   // If nothing can be evicted, waiting writes run or are refused after one measurement. Waiting for an exact size could
   // take forever while deletions keep arriving.
@@ -282,7 +282,7 @@ uint64_t KeyspaceEvictor::estimate_victim_count(uint64_t bytes) const {
 }
 
 // Returns how many more ranges may begin an eviction now.
-size_t KeyspaceEvictor::ranges_that_may_evict(uint64_t excess) const {
+size_t KeyspaceEvictor::free_eviction_slots(uint64_t excess) const {
   if (large_key_bytes_ < kLargeKeyBytesMin) return SIZE_MAX;
   const auto is_evicting = [now = loop_.now()](const auto& entry) {
     return entry.second.evicting && now < entry.second.evicting_since + kHeldForSizeMax;
@@ -291,10 +291,10 @@ size_t KeyspaceEvictor::ranges_that_may_evict(uint64_t excess) const {
   return subtract_or_zero(at_once, static_cast<uint64_t>(std::ranges::count_if(led_, is_evicting)));
 }
 
-void KeyspaceEvictor::evict() {
+void KeyspaceEvictor::evict_chosen_victims() {
   if (loop_.now() < paused_until_ || search_.awaits_peer_ranks()) return wake_after(kEvictionPause);
   std::vector<Victim>& victims = search_.victims();
-  if (victims.empty()) return search_.advance(estimate_victim_count(balance_.own_excess()));
+  if (victims.empty()) return search_.sample_next_page(estimate_victim_count(balance_.own_excess()));
   struct Batch {
     KeyspaceId rows;  // The id with which the row keys begin. It identifies the database.
     std::vector<std::string> keys = {};
@@ -302,7 +302,7 @@ void KeyspaceEvictor::evict() {
   std::map<RangeId, Batch> batches;
   std::vector<Victim> later, in_use;
   const uint64_t excess = balance_.own_excess(), wanted = estimate_victim_count(excess);
-  const size_t ranges_max = ranges_that_may_evict(excess);
+  const size_t ranges_max = free_eviction_slots(excess);
   if (ranges_max == 0) return;  // The answer of an eviction wakes this evictor.
   uint64_t chosen = 0;
   std::string key;

@@ -60,8 +60,8 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
   void record_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
 
   uint64_t estimate_victim_count(uint64_t bytes) const;
-  size_t ranges_that_may_evict(uint64_t excess) const;
-  void evict();
+  size_t free_eviction_slots(uint64_t excess) const;
+  void evict_chosen_victims();
   void evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes);
   void unblock_busy_victims(const std::vector<Victim>& in_use);
 

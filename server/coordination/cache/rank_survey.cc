@@ -28,7 +28,7 @@ void RankSurvey::add(std::span<const Victim> sample, uint64_t rows, uint64_t rou
   }
 }
 
-void RankSurvey::refresh(const std::function<bool(Landmark&)>& rerank) {
+void RankSurvey::rerank_landmarks(const std::function<bool(Landmark&)>& rerank) {
   size_t kept = 0;
   for (Landmark& landmark : landmarks_) {
     if (rerank(landmark)) landmarks_[kept++] = landmark;
@@ -48,7 +48,7 @@ std::vector<uint64_t> RankSurvey::ranks_descending() const {
   return ranks;
 }
 
-uint64_t RankSurvey::cutoff(double fraction) const {
+uint64_t RankSurvey::rank_cutoff_for(double fraction) const {
   const std::vector<uint64_t> ranks = ranks_descending();
   const auto worst = static_cast<size_t>(std::ceil(fraction * static_cast<double>(ranks.size())));
   return ranks.empty() ? 0 : ranks[std::clamp<size_t>(worst, 1, ranks.size()) - 1];
@@ -62,7 +62,7 @@ std::vector<uint64_t> RankSurvey::quantiles() const {
   return chosen;
 }
 
-SizeBalance::ColdFractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers) {
+SizeBalance::ColdFractions cold_key_fractions(const NodeRanks& own, std::span<const NodeRanks> peers) {
   std::vector<std::pair<uint64_t, double>> parts;  // Each is a rank, and the bytes that it stands for.
   double all_bytes = 0;
   const auto add = [&](const NodeRanks& node) {

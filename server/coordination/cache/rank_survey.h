@@ -34,13 +34,13 @@ class RankSurvey {
   // Takes landmarks from a sample. `rows` were scanned for it, and a full pass over the ranges has `round_rows` rows.
   void add(std::span<const Victim> sample, uint64_t rows, uint64_t round_rows);
   // `rerank` brings the rank of a landmark up to date. If it returns false, the landmark is dropped.
-  void refresh(const std::function<bool(Landmark&)>& rerank);
+  void rerank_landmarks(const std::function<bool(Landmark&)>& rerank);
   // Drops the landmarks of the last sample from this rank on, because their keys are going to be evicted.
   void drop_victims(uint64_t rank);
 
   uint64_t rows() const { return position_; }  // The number of rows scanned for all samples.
   // Returns the lowest rank of the worst `fraction` of the keys, or 0 if there are no landmarks.
-  uint64_t cutoff(double fraction) const;
+  uint64_t rank_cutoff_for(double fraction) const;
   // Returns the worst rank of each of kQuantiles equal parts of the keys, the highest first. Empty: no landmarks.
   std::vector<uint64_t> quantiles() const;
 
@@ -54,6 +54,6 @@ class RankSurvey {
 
 // Finds the worst kEvictableFraction of the keys of all nodes, and returns what part of each side's keys that is.
 // Requires: `peers` is not empty, and each node has bytes and ranks.
-SizeBalance::ColdFractions compare_ranks(const NodeRanks& own, std::span<const NodeRanks> peers);
+SizeBalance::ColdFractions cold_key_fractions(const NodeRanks& own, std::span<const NodeRanks> peers);
 
 }  // namespace cairn::server

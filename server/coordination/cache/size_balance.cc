@@ -56,7 +56,7 @@ void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, 
 
 uint64_t SizeBalance::limit_with_slack() const { return limit_ + limit_ / kSlackShare; }
 
-void SizeBalance::wrote(uint64_t bytes) {
+void SizeBalance::record_written_bytes(uint64_t bytes) {
   unmeasured_ += bytes;
   credit_ -= static_cast<int64_t>(bytes);
 }

@@ -33,7 +33,7 @@ class SizeBalance {
   // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unmeasured` is what this node's leaders
   // have written and not measured since. A limit of 0 admits everything.
   void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured);
-  void wrote(uint64_t bytes);
+  void record_written_bytes(uint64_t bytes);
   void evicting(uint64_t bytes) { evicted_since_report_ += bytes; }
   void note_peer_report() { evicted_since_report_ = 0; }  // Another node has reported its sizes.
   void let_one_write_pass();

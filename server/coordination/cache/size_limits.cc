@@ -104,7 +104,7 @@ void SizeLimits::wrote(const Replica& replica, size_t bytes) {
 
 // A connection that selected a database number without a keyspace holds a placeholder id until its next command with
 // keys. This returns the real id if the keyspace has been created since.
-KeyspaceId SizeLimits::resolve_placeholder(KeyspaceId keyspace) const {
+KeyspaceId SizeLimits::resolve_placeholder_keyspace(KeyspaceId keyspace) const {
   if (!is_vacant(keyspace)) return keyspace;
   for (const auto& [id, record] : node_.directory.keyspaces()) {
     if (vacant_keyspace(record.number) == keyspace) return id;
@@ -113,7 +113,7 @@ KeyspaceId SizeLimits::resolve_placeholder(KeyspaceId keyspace) const {
 }
 
 SizeLimit SizeLimits::limit_of(KeyspaceId keyspace) const {
-  const auto found = limits_.find(resolve_placeholder(keyspace));
+  const auto found = limits_.find(resolve_placeholder_keyspace(keyspace));
   return found != limits_.end() ? found->second : SizeLimit();
 }
 
@@ -126,22 +126,23 @@ CacheState SizeLimits::state_of(KeyspaceId keyspace) const {
 }
 
 std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {
-  const auto evictor = evictors_.find(resolve_placeholder(keyspace));
+  const auto evictor = evictors_.find(resolve_placeholder_keyspace(keyspace));
   return evictor != evictors_.end() ? std::optional(evictor->second->size()) : std::nullopt;
 }
 
 std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit) const {
-  KeyspaceRecord record = node_.directory.keyspace(resolve_placeholder(keyspace));
+  KeyspaceRecord record = node_.directory.keyspace(resolve_placeholder_keyspace(keyspace));
   record.limit = limit;
   return size_limit_objection(record, node_.level());
 }
 
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
-  const KeyspaceId id = resolve_placeholder(keyspace);
+  const KeyspaceId id = resolve_placeholder_keyspace(keyspace);
   if (is_vacant(id)) {
-    return system_rows_.fill_vacancy(id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
-      reply.starts_with('-') ? done(reply) : change_limit(id, change, done);
-    });
+    return system_rows_.create_keyspace_for_database(
+        id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
+          reply.starts_with('-') ? done(reply) : change_limit(id, change, done);
+        });
   }
   const Request request{.kind = Request::Kind::kLimitKeyspace, .slot = id.value, .text = change.encode()};
   system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {

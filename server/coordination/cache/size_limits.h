@@ -43,7 +43,7 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   void change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) override;
 
  private:
-  KeyspaceId resolve_placeholder(KeyspaceId keyspace) const;
+  KeyspaceId resolve_placeholder_keyspace(KeyspaceId keyspace) const;
   SizeLimit effective_limit(KeyspaceId keyspace, SizeLimit limit) const;
 
   Ranges& ranges_;

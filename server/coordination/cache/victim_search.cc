@@ -90,7 +90,7 @@ bool VictimSearch::rerank(RankSurvey::Landmark& landmark) const {
 // cannot evict.
 NodeRanks VictimSearch::own_ranks() {
   if (avoids_busy_keys_ || !walk_.is_surveyed()) return {};
-  walk_.survey().refresh([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
+  walk_.survey().rerank_landmarks([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
   return {balance_.own_evictable_bytes(), walk_.survey().quantiles()};
 }
 
@@ -110,7 +110,7 @@ void VictimSearch::divide_excess_among_nodes(bool is_tick) {
     const uint64_t aged_ms = tracks_uses(limit_.policy) ? (now - heard.at) / kMillisecond : 0;
     for (uint64_t& rank : peer.ranks) rank += aged_ms;
   }
-  const SizeBalance::ColdFractions fractions = compare_ranks(own, peers);
+  const SizeBalance::ColdFractions fractions = cold_key_fractions(own, peers);
   ranking_.own_fraction = fractions.own;
   balance_.set_cold_fractions(fractions);
 }
@@ -122,7 +122,7 @@ bool VictimSearch::awaits_peer_ranks() const {
 
 // ---- the walk ----
 
-void VictimSearch::advance(uint64_t victims_wanted) {
+void VictimSearch::sample_next_page(uint64_t victims_wanted) {
   if (fetching_) return;
   const auto is_listed = [](const LedRange& own) { return own.expiring != nullptr && own.expiring->is_complete(); };
   std::vector<VictimWalk::Range> ranges;
@@ -133,7 +133,7 @@ void VictimSearch::advance(uint64_t victims_wanted) {
   const std::optional<VictimWalk::Page> page = walk_.next_page(ranges, victims_wanted);
   if (!page) return end_sample();
   LedRange& own = led_.at(page->range);
-  if (page->after.empty()) enter_range(page->range, own);
+  if (page->after.empty()) begin_sampling_range(page->range, own);
   if (!is_listed(own)) return fetch_page(*page, own.serial);
   ExpiringKeys::Page rows = own.expiring->page_after(page->after, page->rows_max);
   std::string after = rows.size() == page->rows_max ? rows.back().first : "";
@@ -159,7 +159,7 @@ void VictimSearch::end_sample() {
   had_keys ? owner_.wake() : owner_.wake_after(kEvictionPause);
 }
 
-void VictimSearch::enter_range(RangeId range, LedRange& own) {
+void VictimSearch::begin_sampling_range(RangeId range, LedRange& own) {
   own.size_at_entry = own.size;
   own.found = false;
   if (own.expiring != nullptr && own.expiring->overflowed()) own.expiring_at_overflow = own.size.expiring;

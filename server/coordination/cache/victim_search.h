@@ -47,7 +47,7 @@ class VictimSearch : DataPlanePart {
 
   void restart();  // Forgets all victims and ranks. Call it when the eviction policy has changed.
   // Reads the next page of the current sample. If the sample is complete, chooses its victims instead.
-  void advance(uint64_t victims_wanted);
+  void sample_next_page(uint64_t victims_wanted);
   std::vector<Victim>& victims() { return victims_; }  // The caller takes them from the back, where the worst key is.
   // While this is set, keys that a command or transaction holds get the lowest rank.
   void set_avoids_busy_keys(bool avoids) { avoids_busy_keys_ = avoids; }
@@ -85,7 +85,7 @@ class VictimSearch : DataPlanePart {
   bool rerank(RankSurvey::Landmark& landmark) const;
   NodeRanks own_ranks();
   void end_sample();
-  void enter_range(RangeId range, LedRange& own);
+  void begin_sampling_range(RangeId range, LedRange& own);
   void fetch_page(const VictimWalk::Page& wanted, uint64_t serial);
   void sample_keys_of_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after);
 

@@ -62,9 +62,9 @@ std::vector<Victim> VictimWalk::take_among_worst(double fraction,
     RankSurvey::Landmark current{key.rank, key.range, key.use_hash};
     if (rerank(current)) key.rank = current.rank;
   }
-  survey_.refresh(rerank);
+  survey_.rerank_landmarks(rerank);
   add_to_survey();
-  const uint64_t cutoff = survey_.cutoff(fraction);
+  const uint64_t cutoff = survey_.rank_cutoff_for(fraction);
   barren_rows_ += rows_;
   const bool barren = std::ranges::none_of(sample_, [cutoff](const Victim& key) { return key.rank >= cutoff; });
   if (barren && barren_rows_ >= std::min(2 * round_rows_, kBarrenRowsMax)) return take_worst();

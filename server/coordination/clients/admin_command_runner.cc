@@ -46,7 +46,7 @@ std::optional<uint64_t> blocking_ms(const CommandSpec& spec, Argv argv) {
     CopyRequest request;
     return request.parse(argv).empty() ? std::optional(request.timeout_ms) : std::nullopt;
   }
-  const auto wait = (spec.flags & kBlocking) != 0 ? wait_of(spec, argv) : std::nullopt;
+  const auto wait = (spec.flags & kBlocking) != 0 ? parse_blocking_wait(spec, argv) : std::nullopt;
   return wait ? std::optional(wait->timeout_ms) : std::nullopt;
 }
 
@@ -189,7 +189,7 @@ void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {
   run->setup_commands = run->commands.size();
   run->commands.insert(run->commands.end(), commands->begin(), commands->end());
   run->replies.resize(run->commands.size());
-  run->deadline = loop_.run_after(AdminCommandRequest::kTimeMax, [this, id] { finish(id); });
+  run->deadline = loop_.run_after(AdminCommandRequest::kTimeMax, [this, id] { finish_run(id); });
   run->done = std::move(done);
   runs_.emplace(id, std::move(run));
   run_next_command(id);
@@ -207,12 +207,12 @@ void AdminCommandRunner::run_next_command(uint64_t id) {
     reply.bytes = std::move(bytes);
     if (answered) reply.state = AdminCommandReply::State::kAnswered;
     const bool over = run.next == run.commands.size() || (run.in_setup() && reply.bytes.starts_with('-'));
-    over || router_.hub().find(id)->wants_close() ? finish(id) : run_next_command(id);
+    over || router_.hub().find(id)->wants_close() ? finish_run(id) : run_next_command(id);
   };
   run.session.run(command, take_reply, std::max(run.room, kShortReplyBytes));
 }
 
-void AdminCommandRunner::finish(uint64_t id) {
+void AdminCommandRunner::finish_run(uint64_t id) {
   const std::unique_ptr<Run> run = std::move(runs_.extract(id).mapped());
   loop_.cancel(run->deadline);
   if (!run->in_setup()) {

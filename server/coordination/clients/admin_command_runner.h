@@ -66,7 +66,7 @@ class AdminCommandRunner {
   struct Read;
   void finish_read(uint64_t id, Result<std::string> replies);
   void run_next_command(uint64_t id);
-  void finish(uint64_t id);
+  void finish_run(uint64_t id);
 
   const Loop& loop_;
   CommandRouter& router_;

@@ -138,7 +138,7 @@ bool CommandRouter::leads_here(KeyPlace place) const {
   return replica != nullptr && replica->leads() && !replica->convergent();
 }
 
-CommandRouter::Admission CommandRouter::admit(CommandCall& call, Way way, RespWriter& reply) {
+CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call, Way way, RespWriter& reply) {
   const KeyspaceId keyspace = call.place.keyspace;
   const auto refuse = [&reply](std::string_view error) {
     reply.error(error);
@@ -176,7 +176,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
                    where.served_at};
   counters_.commands.add_owned();
-  const bool waits = (spec.flags & kBlocking) != 0 && wait_of(spec, argv);
+  const bool waits = (spec.flags & kBlocking) != 0 && parse_blocking_wait(spec, argv);
   const Way way = place.slot == kAcrossRanges                ? Way::kAcrossRanges
                   : consensus::is_convergent(place.keyspace) ? Way::kConvergent
                   : waits                                    ? Way::kBlocking
@@ -187,7 +187,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     if (at_once && way == Way::kAcrossRanges) range_router_.forwarding().go_on_behind(call.target);
     return at_once;
   };
-  if (const Admission admission = admit(call, way, reply); admission != Admission::kGoesOn)
+  if (const Admission admission = admit_queue_or_refuse(call, way, reply); admission != Admission::kGoesOn)
     return answered(admission == Admission::kRefused);
   if (is_vacant(place.keyspace)) {
     read_empty_database(call, loop_, level(), reply);
@@ -196,7 +196,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   if (way == Way::kOneRange) return range_router_.execute(call, reply);
   if (way == Way::kConvergent) return range_router_.execute_convergent(call, reply);
   if (!waits) return answered(transactions_.execute(call, reply));
-  block(call);
+  start_blocking_command(call);
   return false;
 }
 
@@ -213,7 +213,7 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
   }
   const std::optional<RangeId> range = range_router_.range_at(call);
   if (!range) return false;
-  if (!consensus::is_convergent(call.place.keyspace) && block(call)) return true;
+  if (!consensus::is_convergent(call.place.keyspace) && start_blocking_command(call)) return true;
   // After a split, the call goes back to its session. In a forwarding queue it could be overtaken by later commands for
   // other ranges.
   range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
@@ -223,8 +223,8 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
 
 // ---- commands that wait: for an element, or for copies of their writes ----
 
-bool CommandRouter::block(const CommandCall& call) {
-  const auto wait = wait_of(*call.spec, call.argv);
+bool CommandRouter::start_blocking_command(const CommandCall& call) {
+  const auto wait = parse_blocking_wait(*call.spec, call.argv);
   if (!wait) return false;
   if (call.place.slot == kAcrossRanges) {
     const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());

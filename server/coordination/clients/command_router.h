@@ -46,7 +46,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
 
   // CommandSink
   void expect(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) override {
-    prefetcher_.expect_keys(keyspace, keys, slots, on_followers);
+    prefetcher_.prefetch_key_rows(keyspace, keys, slots, on_followers);
   }
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
     prefetcher_.expect_members(place, key, members, on_followers);
@@ -68,7 +68,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   uint32_t level() const override;
   bool runs_across_ranges() const override;
   bool has_sole_range(KeyspaceId keyspace) const override;
-  bool flush_needs_backup(KeyspaceId keyspace) const override { return flush_guard_.guards(keyspace); }
+  bool flush_needs_backup(KeyspaceId keyspace) const override { return flush_guard_.requires_backup_of(keyspace); }
   RedirectMode redirect_mode() const override;
   bool advertised_here(KeyPlace place, ListenerKind kind, std::string* moved_to) const override;
   bool has_replica(KeyPlace place) const override;
@@ -96,18 +96,19 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   };
   // Every command of a client passes this function, whichever way it takes afterwards. A duty that concerns the order
   // or the consistency of a connection belongs here.
-  Admission admit(CommandCall& call, Way way, RespWriter& reply);
+  Admission admit_queue_or_refuse(CommandCall& call, Way way, RespWriter& reply);
 
   static ReplyTarget target_of(ReplySlot where) {
     const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
     return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
   }
   bool acks_before_commit(const WrittenSlots& written) const;
-  bool block(const CommandCall& call);  // Starts a blocking command. False: the command does not block.
+  bool start_blocking_command(
+      const CommandCall& call);  // Starts a blocking command. False: the command does not block.
 
   // command_router_everywhere.cc
   void run_everywhere(const CommandCall& call, Instant deadline);
-  void run_walk(const CommandCall& call, ReplyDone done);
+  void run_key_scan(const CommandCall& call, ReplyDone done);
   std::vector<KeyspaceId> keyspaces_of(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
   void flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces, std::function<void(bool)> done);

@@ -79,7 +79,7 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
   CommandCall call{&spec, argv, place, static_cast<uint8_t>(proto), target_of(where)};
   std::string bytes;
   RespWriter reply(bytes, proto);
-  const Admission admission = admit(call, Way::kAllRanges, reply);
+  const Admission admission = admit_queue_or_refuse(call, Way::kAllRanges, reply);
   if (admission == Admission::kQueued) return;
   if (admission == Admission::kGoesOn) {
     if (!is_vacant(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
@@ -111,7 +111,7 @@ bool CommandRouter::covers_only_own_slots(const CommandCall& call) const {
 
 // Each page is requested in its own iteration of the event loop. Pages need no ordering with other commands, because
 // the connection sends nothing more until it has the reply.
-void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
+void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
   const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
     loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
       std::vector<std::string_view> argv;
@@ -130,15 +130,15 @@ void CommandRouter::run_walk(const CommandCall& call, ReplyDone done) {
 }
 
 void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
-  run_walk({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
+  run_key_scan({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
 }
 
 void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   if (is_series_search(*call.spec)) return series_.execute(call);
   if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
   if (call.spec->place == CommandPlace::kWalk)
-    return run_walk(call,
-                    [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
+    return run_key_scan(call,
+                        [this, target = call.target](std::string_view reply) { range_router_.deliver(target, reply); });
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
@@ -205,7 +205,7 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
 void CommandRouter::flush_after_backup(const CommandCall& call) {
   const auto needs_backup = [this, call](std::function<void(bool)> tell) {
     std::vector<KeyspaceId> guarded = keyspaces_of(call);
-    std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.guards(id); });
+    std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.requires_backup_of(id); });
     flush_removes_any(call, std::move(guarded), std::move(tell));
   };
   const auto is_wanted = [this, id = call.target.id] {

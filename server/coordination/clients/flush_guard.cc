@@ -28,7 +28,7 @@ bool FlushGuard::may_require_backup() const {
   return catalog().store_for_pre_flush_backup() != nullptr || (has_store && node_.directory.level() >= kUndoLevel);
 }
 
-bool FlushGuard::guards(KeyspaceId keyspace) const {
+bool FlushGuard::requires_backup_of(KeyspaceId keyspace) const {
   if (catalog().store_for_pre_flush_backup() == nullptr || keyspace == kCursorKeyspace) return false;
   return !node_.directory.keyspaces().contains(keyspace) || !is_cache(node_.directory.keyspace(keyspace).limit);
 }

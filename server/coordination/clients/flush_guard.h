@@ -33,7 +33,7 @@ class FlushGuard : DataPlanePart {
   // False: a flush may run at once. A node with a backup store has to check first, because its schedule may be stale.
   bool may_require_backup() const;
   // Whether a flush of this keyspace waits for a backup, as far as this node knows. Caches are exempt.
-  bool guards(KeyspaceId keyspace) const;
+  bool requires_backup_of(KeyspaceId keyspace) const;
   // `done` gets +OK when the flush may run, and otherwise an error. It never runs inside this call.
   void await_backup(Flush flush, ReplyDone done);
 

@@ -17,13 +17,13 @@ bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 
 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
-  start_from_arguments(argv);
+  parse_walk_arguments(argv);
   all_ = left_;
   if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { on_cursor_position(position); });
-  loop_.run_later([this, self = shared_from_this()] { left_.empty() ? finish() : ask(); });
+  loop_.run_later([this, self = shared_from_this()] { left_.empty() ? send_final_reply() : ask(); });
 }
 
-void OrderedWalk::start_from_arguments(Argv argv) {
+void OrderedWalk::parse_walk_arguments(Argv argv) {
   ScanOptions options;
   switch (form_) {
     case CommandForm::kKeys:
@@ -128,21 +128,21 @@ void OrderedWalk::on_long_value_reply(std::string_view reply) {
 
 void OrderedWalk::continue_or_finish() {
   if (form_ == CommandForm::kRandomKey) {
-    if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return finish();
+    if (!items_.empty() || (ended_ && std::exchange(from_first_, true))) return send_final_reply();
     if (ended_) left_.start.clear();
     return ask();
   }
   cursor_ = 0;
-  if (ended_) return finish();
-  if (form_ != CommandForm::kScan) return left_.empty() ? finish() : ask();
+  if (ended_) return send_final_reply();
+  if (form_ != CommandForm::kScan) return left_.empty() ? send_final_reply() : ask();
   if (scan_goes_on(left_.limit, bytes_)) return ask();
   keep_position(static_cast<uint16_t>(loop_.random() % sharding::kSlots), left_.start, [this](uint64_t cursor) {
     cursor_ = cursor;
-    finish();
+    send_final_reply();
   });
 }
 
-void OrderedWalk::finish() {
+void OrderedWalk::send_final_reply() {
   std::string bytes;
   RespWriter reply(bytes, proto_);
   if (form_ == CommandForm::kRandomKey) {

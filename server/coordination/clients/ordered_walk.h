@@ -25,7 +25,7 @@ class OrderedWalk final : public RangeWalk {
   };
   using Step = void (OrderedWalk::*)(std::string_view reply);
 
-  void start_from_arguments(Argv argv);
+  void parse_walk_arguments(Argv argv);
   void send_to_range_of_key(const std::vector<std::string>& words, Step next);
   void on_cursor_position(std::string_view position);
   void ask() override;
@@ -35,7 +35,7 @@ class OrderedWalk final : public RangeWalk {
   void fetch_long_values();
   void on_long_value_reply(std::string_view reply);
   void continue_or_finish();
-  void finish();
+  void send_final_reply();
 
   const sharding::RangeMap* map_ = nullptr;
   std::string tag_;      // The {tag} whose keys are walked, in a compound keyspace.

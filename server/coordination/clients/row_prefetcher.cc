@@ -33,7 +33,8 @@ void RowPrefetcher::read_ahead(KeyPlace place, std::string_view key, bool on_fol
 
 bool RowPrefetcher::await_blocks(Task done) { return ahead_->start(std::move(done)); }
 
-void RowPrefetcher::expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers) {
+void RowPrefetcher::prefetch_key_rows(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots,
+                                      bool on_followers) {
   hashes_.clear();
   for (size_t i = 0; i < keys.size(); ++i) {
     Replica* replica = replica_at({keyspace, slots[i]}, on_followers);

@@ -26,7 +26,7 @@ class RowPrefetcher {
  public:
   RowPrefetcher(const Ranges& ranges, uint64_t members_min) : ranges_(ranges), members_min_(members_min) {}
 
-  void expect_keys(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
+  void prefetch_key_rows(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
 
   bool reads_ahead() const;

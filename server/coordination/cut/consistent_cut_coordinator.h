@@ -44,7 +44,7 @@ class ConsistentCutCoordinator : DataPlanePart {
   // Opens this node's copy of one range in a cluster-wide snapshot. It waits some seconds for a replica that lags. The
   // error kNotFound says that this node has no such copy.
   void open(uint64_t id, const CutPart& part, std::function<void(Result<Image>)> done) {
-    cut_images_.open(id, part.range.id, part.mark, std::move(done));
+    cut_images_.await_image(id, part.range.id, part.mark, std::move(done));
   }
   // Returns the cluster's metadata as of the snapshot `cut`: keyspaces, indexes, users and libraries. Null: this node
   // lacks it. The node that has taken the snapshot always has it.

@@ -30,18 +30,18 @@ void ConsistentCutRpc::send_request(NodeId node, const CutRequest& request, Done
   CAIRN_ASSERT(request.kind >= CutRequest::Kind::kCopy && request.cut.parts.size() == 1);
   if (node == node_.identity.node) return handle_request(request, std::move(done));
   if (!node_.reaches(node)) return fail_as_unreachable(node, std::move(done));
-  send(node, pending_.add(node, loop_.now() + kAnswerAwaited, std::move(done)), request);
+  send_request_frame(node, pending_.add(node, loop_.now() + kAnswerAwaited, std::move(done)), request);
 }
 
 void ConsistentCutRpc::send_to_all_nodes(CutRequest::Kind kind, uint64_t cut) {
   const CutRequest request{kind, {cut, 0, {}}};
   for (const auto& [node, record] : node_.directory.nodes()) {
-    if (node != node_.identity.node && node_.reaches(node)) send(node, 0, request);
+    if (node != node_.identity.node && node_.reaches(node)) send_request_frame(node, 0, request);
   }
   handle_request(request, {});
 }
 
-void ConsistentCutRpc::send(NodeId node, uint64_t number, const CutRequest& request) {
+void ConsistentCutRpc::send_request_frame(NodeId node, uint64_t number, const CutRequest& request) {
   std::string frame = begin(FrameKind::kCutRequest);
   put_u64(frame, number);
   put_u8(frame, static_cast<uint8_t>(request.kind));
@@ -87,7 +87,7 @@ void ConsistentCutRpc::handle_request(const CutRequest& request, Done done) {
   const CutPart& part = request.cut.parts.front();
   if (request.kind == CutRequest::Kind::kCopy)
     return cut_images_.capture_convergent_image(request.cut.id, part.range.id, std::move(read));
-  cut_images_.open(request.cut.id, part.range.id, part.mark, std::move(read));
+  cut_images_.await_image(request.cut.id, part.range.id, part.mark, std::move(read));
 }
 
 void ConsistentCutRpc::fail_as_unreachable(NodeId node, Done done) {

@@ -38,7 +38,7 @@ class ConsistentCutRpc : DataPlanePart {
   void tick() { pending_.tick(loop_.now()); }
 
  private:
-  void send(NodeId node, uint64_t number, const CutRequest& request);
+  void send_request_frame(NodeId node, uint64_t number, const CutRequest& request);
   void handle_request(const CutRequest& request, Done done);
   void fail_as_unreachable(NodeId node, Done done);
 

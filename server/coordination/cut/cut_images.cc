@@ -41,7 +41,7 @@ void CutImages::capture_convergent_image(uint64_t cut, RangeId convergent, Opene
   };
   loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
     if (ready() && !node_.full.own) capture_image(*ranges_.find(convergent), cut, {});
-    open(cut, convergent, {}, done);
+    await_image(cut, convergent, {}, done);
   });
 }
 
@@ -64,7 +64,7 @@ const CutImages::Part* CutImages::find(uint64_t cut, RangeId range, LogIndex mar
   return part != held->second.parts.end() ? part->second.get() : nullptr;
 }
 
-void CutImages::open(uint64_t cut, RangeId range, LogIndex mark, Opened done) {
+void CutImages::await_image(uint64_t cut, RangeId range, LogIndex mark, Opened done) {
   const auto settled = [=, this] {
     const Part* part = find(cut, range, mark);
     const Replica* replica = ranges_.find(range);

@@ -43,7 +43,7 @@ class CutImages : DataPlanePart {
   void tick(bool has_room);  // Drops the snapshots whose lease is over, and all snapshots if the disk is full.
 
   // ConsistentCutCoordinator::open() and ConsistentCutCoordinator::directory() describe these two functions.
-  void open(uint64_t cut, RangeId range, LogIndex mark, Opened done);
+  void await_image(uint64_t cut, RangeId range, LogIndex mark, Opened done);
   std::shared_ptr<const Directory> directory(uint64_t cut, LogIndex mark) const;
 
  private:

@@ -212,7 +212,7 @@ class PageReader {
     if (!page_request_.survey) return !is_in_file(meta.type()) || rdb::dump_value(call, name, form_, inside_, record_);
     if (meta.type() == ValueType::kJson) page_.odd.push_back({Odd::Kind::kDocument, number_of(ctx_), name});
     if (meta.type() == ValueType::kBloom) page_.odd.push_back({Odd::Kind::kBloomFilter, number_of(ctx_), name});
-    if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.take(key.peek())) {
+    if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.record_read_result(key.peek())) {
       const auto ahead = FieldExpiries(ctx_, key).look_ahead();
       if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});
     }
@@ -274,7 +274,8 @@ bool keep_newest_sibling(consensus::Versioned& state) {
 }
 
 // Returns the RDB record of a key as clients see it, or an empty string if they see no key. None: the row is malformed.
-std::optional<std::string> versioned_record(std::string_view key, std::string row, uint64_t now_ms, bool& siblings) {
+std::optional<std::string> rdb_record_of_versioned_row(std::string_view key, std::string row, uint64_t now_ms,
+                                                       bool& siblings) {
   std::string record;
   consensus::Stamp stamp;
   if (std::string_view text; decode_simple_string_row(row, stamp, text)) {
@@ -342,8 +343,9 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     if (!page.place.empty() && key >= page.place) break;  // Some replica has not been read up to this key yet.
     if ((row.empty() && !malformed.contains(key)) || !sharding::user_key_of_meta_row(key, name)) continue;
     bool siblings = false;
-    const auto record =
-        malformed.contains(key) ? std::nullopt : versioned_record(name, std::move(row), page_request.now_ms, siblings);
+    const auto record = malformed.contains(key)
+                            ? std::nullopt
+                            : rdb_record_of_versioned_row(name, std::move(row), page_request.now_ms, siblings);
     if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, page_request, range.number, name));
     if (!record || record->empty()) continue;
     ++page.keys;

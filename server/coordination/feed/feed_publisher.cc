@@ -55,7 +55,7 @@ void FeedPublisher::send_step(const CommandSpec& spec, KeyspaceId keyspace, cons
 bool FeedPublisher::record_outcome(RangeId range, bool of_maintenance, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (FeedQueue* queue = queue_of(range))
-    queue->note_outcome(of_maintenance, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
+    queue->record_or_clear_error(of_maintenance, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
   return !failed;
 }
 
@@ -72,8 +72,8 @@ void FeedPublisher::publish(RangeId range, Done done) {
   if (!is_prepared || !queue->feed().is_on())
     return loop_.run_later([=] { done(is_prepared ? std::nullopt : std::optional(kGatherEvents)); });
   queue->set_range_count(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
-  const FeedQueue::Turn turn = queue->next_turn();
-  if (!queue->next_page.empty()) return append(range, turn, std::exchange(queue->next_page, {}), done);
+  const FeedQueue::Turn turn = queue->next_publish_position();
+  if (!queue->next_page.empty()) return append_page_to_stream(range, turn, std::exchange(queue->next_page, {}), done);
   read_page(range, turn, turn.after, [this, range, turn, done = std::move(done)](std::string_view reply) {
     on_page_read(range, turn, reply, done);
   });
@@ -97,14 +97,15 @@ void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std
   if (!page->rows.empty()) {
     FeedQueue::Turn rest = turn;
     rest.undeleted.clear();
-    return append(range, rest, std::string(bytes), done);
+    return append_page_to_stream(range, rest, std::string(bytes), done);
   }
-  queue->note_outcome(false, {});
+  queue->record_or_clear_error(false, {});
   done(has_more ? std::optional(kGatherEvents) : std::nullopt);
 }
 
 // NOLINTBEGIN(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer does not see that a std::function frees its target
-void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done) {
+void FeedPublisher::append_page_to_stream(RangeId range, const FeedQueue::Turn& turn, std::string page,
+                                          const Done& done) {
   FeedQueue& queue = *queue_of(range);
   feeds::Delivery delivery = delivery_settings_of(range, queue);
   delivery.queue = turn.queue;
@@ -119,7 +120,7 @@ void FeedPublisher::append(RangeId range, const FeedQueue::Turn& turn, std::stri
   const feeds::Page appended = *feeds::Page::decode(pages->appended);
   const auto both = std::make_shared<WaitGroup>([this, range, turn, done, pages, appended](bool is_in_stream) {
     if (!is_in_stream) return done(kAfterFailedStep);
-    if (FeedQueue* present = queue_of(range)) present->published(turn, appended, std::move(pages->following));
+    if (FeedQueue* present = queue_of(range)) present->on_page_published(turn, appended, std::move(pages->following));
     done(pause_after(appended));
   });
   if (!appended.is_last) {

@@ -30,7 +30,7 @@ class FeedPublisher : DataPlanePart {
   FeedQueue* queue_of(RangeId range);  // Null: this node takes no commands for the range.
   void read_page(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done);
   void on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done);
-  void append(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
+  void append_page_to_stream(RangeId range, const FeedQueue::Turn& turn, std::string page, const Done& done);
   void create_or_trim_stream(RangeId range, bool has_untold_ends, Done done);
   feeds::Delivery delivery_settings_of(RangeId range, FeedQueue& queue);
   bool record_outcome(RangeId range, bool of_maintenance, std::string_view reply);

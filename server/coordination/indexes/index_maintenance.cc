@@ -28,23 +28,23 @@ constexpr uint64_t kOwnLine = uint64_t{1} << 62;
 }  // namespace
 
 void IndexMaintenance::wake(RangeId range, bool all) {
-  if (all) add({range, kPass});
-  add({range, kDrain});
+  if (all) add_task({range, kPass});
+  add_task({range, kDrain});
 }
 
 void IndexMaintenance::wake_feed(RangeId range, bool maintains_stream) {
-  add({range, kPublishFeed});
-  if (maintains_stream) add({range, kMaintainStream});
+  add_task({range, kPublishFeed});
+  if (maintains_stream) add_task({range, kMaintainStream});
 }
 
-void IndexMaintenance::add(Name name) {
+void IndexMaintenance::add_task(Name name) {
   const auto [chore, fresh] = chores_.try_emplace(name);
   chore->second.again = !fresh;
   if (fresh && name.second == kPass) pass_steps_ = 0;
-  if (fresh) queue(name, name.second == kPass ? 0 : kGatherFor);
+  if (fresh) enqueue_after_pause(name, name.second == kPass ? 0 : kGatherFor);
 }
 
-void IndexMaintenance::queue(Name name, Duration pause) {
+void IndexMaintenance::enqueue_after_pause(Name name, Duration pause) {
   Task task = [this, name] {
     queued_.at(name.second).push_back(name);
     run_queued();
@@ -57,20 +57,22 @@ void IndexMaintenance::run_queued() {
     while (!queued_.at(kind).empty() && running_.at(kind) < kStepsAtOnce.at(kind)) {
       const Name name = queued_.at(kind).front();
       queued_.at(kind).pop_front();
-      step(name);
+      run_task_step(name);
     }
   }
 }
 
 // The work is dropped if this node has lost the leadership, because the next leader starts its own.
-void IndexMaintenance::step(Name name) {
+void IndexMaintenance::run_task_step(Name name) {
   const Replica* replica = ranges_.find(name.first);
   if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(chores_.erase(name));
-  if (!replica->leads()) return queue(name, name.second == kPublishFeed ? kGatherFor : kAfterTrouble);
+  if (!replica->leads()) return enqueue_after_pause(name, name.second == kPublishFeed ? kGatherFor : kAfterTrouble);
   ++running_.at(name.second);
   if (name.second >= kPublishFeed) {
     chores_.at(name).again = false;
-    auto done = [this, name](std::optional<Duration> pause) { pause ? end_step(name, *pause) : continue_at(name, {}); };
+    auto done = [this, name](std::optional<Duration> pause) {
+      pause ? end_step(name, *pause) : continue_or_finish_task(name, {});
+    };
     return name.second == kMaintainStream ? feeds_.maintain_stream(name.first, done) : feeds_.publish(name.first, done);
   }
   counters_.indexes.steps.add_owned();
@@ -116,7 +118,7 @@ void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {
   if (!done->keys.empty())
     return publish_index_terms(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
   chores_.at(name).published.clear();
-  continue_at(name, std::move(done->next));
+  continue_or_finish_task(name, std::move(done->next));
 }
 
 void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys,
@@ -139,7 +141,7 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
       // Run another step, because a publication may leave some terms for the next one.
       if (name.second == kDrain) chores_.at(name).again = true;
-      return continue_at(name, next, pause);
+      return continue_or_finish_task(name, next, pause);
     }
     if (take_head(reply).type == '*') {
       const auto index = static_cast<uint64_t>(take_head(reply).number);
@@ -157,11 +159,11 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
   transactions_.submit({.command = command, .done = std::move(done), .alone = true});
 }
 
-void IndexMaintenance::continue_at(Name name, std::string next, Duration pause) {
+void IndexMaintenance::continue_or_finish_task(Name name, std::string next, Duration pause) {
   Chore& chore = chores_.at(name);
   chore.position = std::move(next);
   if (!chore.position.empty()) return end_step(name, pause);
-  if (name.second == kPass) add({name.first, kDrain});  // Publish the terms that the pass has left in the outbox.
+  if (name.second == kPass) add_task({name.first, kDrain});  // Publish the terms that the pass has left in the outbox.
   if (chore.again) return end_step(name, kGatherFor);
   chores_.erase(name);
   --running_.at(name.second);
@@ -171,7 +173,7 @@ void IndexMaintenance::continue_at(Name name, std::string next, Duration pause) 
 void IndexMaintenance::end_step(Name name, Duration pause) {
   CAIRN_ASSERT_MSG(running_.at(name.second) > 0, "each step ends once");
   --running_.at(name.second);
-  queue(name, pause);
+  enqueue_after_pause(name, pause);
   if (pause != 0) loop_.run_later([this] { run_queued(); });
 }
 

@@ -42,15 +42,15 @@ class IndexMaintenance : DataPlanePart {
     std::string trouble = {};                 // The last error that was logged.
   };
 
-  void add(Name name);
-  void queue(Name name, Duration pause);
+  void add_task(Name name);
+  void enqueue_after_pause(Name name, Duration pause);
   void run_queued();
-  void step(Name name);
+  void run_task_step(Name name);
   Duration pause_after_pass_step(Duration step_time);
   bool other_commands_ran_recently();
   void on_step_reply(Name name, std::string_view reply);
   void publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
-  void continue_at(Name name, std::string next, Duration pause = 0);
+  void continue_or_finish_task(Name name, std::string next, Duration pause = 0);
   void end_step(Name name, Duration pause);
 
   Ranges& ranges_;

@@ -108,10 +108,10 @@ void IndexQuery::query_all_ranges() {
 
 void IndexQuery::broadcast_query(const CommandSpec& spec,
                                  std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for) {
-  RangeBroadcast all = broadcast_for(spec, call_);
+  RangeBroadcast all = make_index_broadcast(spec, call_);
   all.part_for = std::move(part_for);
   all.done = [self = shared_from_this()](const std::vector<std::string>& /*replies*/, std::string_view error) {
-    error.empty() ? self->make_reply() : self->end(error);
+    error.empty() ? self->run_next_pass_or_reply() : self->end(error);
   };
   broadcast_to_ranges(asker_.loop, asker_.ranges, asker_.router, std::move(all));
 }
@@ -165,16 +165,16 @@ std::string IndexQuery::add_page(std::string_view reply, std::string& next, uint
   return {};
 }
 
-void IndexQuery::ask_ranked_keys() {
+void IndexQuery::fetch_top_ranked_documents() {
   pass_ = Pass::kRankedRows;
   const auto keys = std::make_shared<std::vector<std::string>>();
   asker_.loop.run_long_command([self = shared_from_this(), keys] { *keys = self->maker_->end_ranks(); },
                                [self = shared_from_this(), keys] { self->query_candidate_keys(std::move(*keys)); });
 }
 
-void IndexQuery::make_reply() {
+void IndexQuery::run_next_pass_or_reply() {
   if (!done_) return;
-  if (pass_ == Pass::kRanks) return ask_ranked_keys();
+  if (pass_ == Pass::kRanks) return fetch_top_ranked_documents();
   if (pass_ == Pass::kRankedRows && !maker_->has_ranked_rows()) {
     maker_ = plan_.question->reply_maker();
     return query_all_ranges();

@@ -50,8 +50,8 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   RangeBroadcast::Part page_request(const Keys& keys, size_t first, size_t end);
   // Adds one page to the result. Returns an error reply, or nothing.
   std::string add_page(std::string_view reply, std::string& next, uint64_t& keys);
-  void ask_ranked_keys();
-  void make_reply();
+  void fetch_top_ranked_documents();
+  void run_next_pass_or_reply();
   std::string with_profile(const std::string& reply) const;
   void end(std::string_view reply);
 

@@ -33,7 +33,7 @@ RangeBroadcast::Part first_page_request_of(
   return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
 }
 
-RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call) {
+RangeBroadcast make_index_broadcast(const CommandSpec& page, const CommandCall& call) {
   RangeBroadcast all{{&page, {}, call.place, 2, call.target}, kNever, {}, {}, true};
   if (all.call.target.consistency == Consistency::kSession) all.call.target.consistency = Consistency::kDefault;
   return all;
@@ -43,7 +43,7 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, const se
                       IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index.id),
                           counts ? indexing::count_documents_argument(index) : ""};
-  RangeBroadcast all = broadcast_for(indexing::kIndexStatusCommand, call);
+  RangeBroadcast all = make_index_broadcast(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return first_page_request_of(span,
                                  [&](const std::string& from, const std::string& to) { return chain.part(from, to); });

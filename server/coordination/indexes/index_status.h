@@ -27,6 +27,6 @@ void ask_index_status(const IndexAsker& asker, const CommandCall& call, const se
 RangeBroadcast::Part first_page_request_of(
     const sharding::RangeMap::Span& span,
     const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page);
-RangeBroadcast broadcast_for(const CommandSpec& page, const CommandCall& call);
+RangeBroadcast make_index_broadcast(const CommandSpec& page, const CommandCall& call);
 
 }  // namespace cairn::server

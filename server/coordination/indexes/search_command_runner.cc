@@ -76,7 +76,7 @@ SearchCommandRunner::SearchCommandRunner(const DataPlanePart& part, const Ranges
       system_rows_(system_rows),
       cursors_(loop_, *node_.memory) {}
 
-const IndexRecord& SearchCommandRunner::record_of(KeyPlace place) const {
+const IndexRecord& SearchCommandRunner::index_record_of(KeyPlace place) const {
   static const IndexRecord none;
   return place.database == 0 ? node_.directory.indexes(place.keyspace).record : none;
 }
@@ -96,51 +96,52 @@ void SearchCommandRunner::close_unused_cursors() {
 // An index is reported as unknown only after this node has caught up with the system range (`is_current`).
 void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   const std::string_view name = call.spec->name;
-  if (name == "FT.CREATE") return create(call);
+  if (name == "FT.CREATE") return create_index(call);
   const std::string_view named = acl::index_named_by(name, call.argv);
-  const Index* index = named.empty() ? nullptr : record_of(call.place).find_by_name_or_alias(named);
+  const Index* index = named.empty() ? nullptr : index_record_of(call.place).find_by_name_or_alias(named);
   if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
     return system_rows_.refresh_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
       reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
     });
   }
-  if (name == "FT._LIST") return list(call);
-  if (index == nullptr) return refuse(call, acl::unknown_index_error(name, named));
-  if (name.starts_with("FT.DROP")) return drop(call, *index);
+  if (name == "FT._LIST") return list_indexes(call);
+  if (index == nullptr) return deliver_error_later(call, acl::unknown_index_error(name, named));
+  if (name.starts_with("FT.DROP")) return drop_index(call, *index);
   if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return alter_index(call, *index);
-  if (name == "FT.CURSOR") return use_cursor(call, *index);
+  if (name == "FT.CURSOR") return read_or_delete_cursor(call, *index);
   if (name == "FT.INFO") return answer_info(call, *index);
   if (!index->failure.empty())
-    return refuse(call, "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
-  name.starts_with("FT.EXPLAIN") ? explain(call, *index) : query(call, *index);
+    return deliver_error_later(call,
+                               "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
+  name.starts_with("FT.EXPLAIN") ? explain(call, *index) : start_query(call, *index);
 }
 
 // With a UNIQUE field, the reply waits until all ranges enforce the constraint.
-void SearchCommandRunner::create(const CommandCall& call) {
+void SearchCommandRunner::create_index(const CommandCall& call) {
   const bool is_upgraded = node_.level() >= kDocumentIndexesLevel;
   Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
-  if (!index) return refuse(call, index.error().message);
+  if (!index) return deliver_error_later(call, index.error().message);
   if (const Result<void> fits = drop_options_above_level(*index, node_.level()); !fits)
-    return refuse(call, fits.error().message);
-  if (call.place.database != 0) return refuse(call, "ERR Cannot create index on db != 0");
+    return deliver_error_later(call, fits.error().message);
+  if (call.place.database != 0) return deliver_error_later(call, "ERR Cannot create index on db != 0");
   submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
                       reply_callback(call), index->scope == search::Scope::kGlobal);
 }
 
-void SearchCommandRunner::drop(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::drop_index(const CommandCall& call, const Index& index) {
   const bool older = call.spec->name == "FT.DROP", has_option = call.argv.size() > 2 && !call.argv[2].empty();
   const bool is_known = !has_option || equals_ignoring_case(call.argv[2], older ? "KEEPDOCS" : "DD");
   if (!is_known || call.argv.size() > 3)
-    return refuse(call, "ERR unknown argument " + quote_for_error(call.argv[is_known ? 3 : 2]));
+    return deliver_error_later(call, "ERR unknown argument " + quote_for_error(call.argv[is_known ? 3 : 2]));
   const bool deletes = has_option != older;
   const Request dropped{
       .kind = Request::Kind::kDropIndex, .slot = call.place.keyspace.value, .serial = index.lasting_id()};
   if (!deletes) return submit_index_change(dropped, reply_callback(call));
   const std::array<std::string_view, 3> words{"FT.SEARCH", call.argv[1], "*"};
   auto question = search::SearchRequest::parse(index.definition, words);
-  if (!question) return refuse(call, question.error().message);
+  if (!question) return deliver_error_later(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_search_request(index.definition, words)};
   plan.deletes = true;
   std::make_shared<IndexQuery>(asker_, call, std::move(plan),
@@ -162,12 +163,12 @@ void SearchCommandRunner::alter_index(const CommandCall& call, const Index& inde
   words[0] = call.spec->name;
   const Request wanted = make_index_change_request(call.place.keyspace, words);
   if (wanted.text.size() > kIndexRecordBytesMax)
-    return refuse(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
+    return deliver_error_later(call, fmt::format("ERR more than {} bytes in the command", kIndexRecordBytesMax));
   submit_index_change(wanted, reply_callback(call),
                       words[0] == "FT.ALTER" && index.definition.scope == search::Scope::kGlobal);
 }
 
-void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::read_or_delete_cursor(const CommandCall& call, const Index& index) {
   search::Failure failure;
   search::ArgumentReader in(call.argv.subspan(1), failure);
   const bool reads = in.take("READ");
@@ -177,19 +178,20 @@ void SearchCommandRunner::use_cursor(const CommandCall& call, const Index& index
   // A COUNT of 0 keeps that of WITHCURSOR.
   const uint64_t rows = reads && in.take("COUNT") ? in.count() : 0;
   if (in.more()) in.reject();
-  if (failure.failed()) return refuse(call, failure.error().message);
+  if (failure.failed()) return deliver_error_later(call, failure.error().message);
   const SearchCursors::Owner owner = owner_of_cursors(call, index);
   if (reads) return cursors_.read(owner, id, rows, call.proto, reply_callback(call));
-  cursors_.remove(owner, id) ? answer(call, "+OK\r\n") : refuse(call, "Cursor does not exist");
+  cursors_.remove(owner, id) ? deliver_reply_later(call, "+OK\r\n")
+                             : deliver_error_later(call, "Cursor does not exist");
 }
 
-void SearchCommandRunner::list(const CommandCall& call) {
-  const std::vector<Index>& all = record_of(call.place).indexes;
+void SearchCommandRunner::list_indexes(const CommandCall& call) {
+  const std::vector<Index>& all = index_record_of(call.place).indexes;
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   reply.set(static_cast<size_t>(std::ranges::count_if(all, is_user_defined_index)));
   for (const Index& index : all | std::views::filter(is_user_defined_index)) reply.bulk(index.definition.name);
-  answer(call, std::move(bytes));
+  deliver_reply_later(call, std::move(bytes));
 }
 
 void SearchCommandRunner::answer_info(const CommandCall& call, const Index& index) {
@@ -201,7 +203,7 @@ void SearchCommandRunner::answer_info(const CommandCall& call, const Index& inde
       .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
       .cursors_of_node = cursors_.size(),
       .cursors_max = SearchCursors::kCursorsMax};
-  if (!index.failure.empty()) return answer(call, search::info_reply(index.definition, known, call.proto));
+  if (!index.failure.empty()) return deliver_reply_later(call, search::info_reply(index.definition, known, call.proto));
   const auto tell = [index, known, proto = call.proto, deliver = reply_callback(call)](const indexing::StatusPage& all,
                                                                                        std::string_view error) {
     if (!error.empty()) return deliver(error);
@@ -225,7 +227,7 @@ void SearchCommandRunner::answer_info(const CommandCall& call, const Index& inde
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
   const auto parsed = search::SearchRequest::parse(index.definition, *query_arguments(*call.spec, call.argv));
-  if (!parsed) return refuse(call, parsed.error().message);
+  if (!parsed) return deliver_error_later(call, parsed.error().message);
   const search::SearchRequest& question = **parsed;
   const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
   std::string text = question.explain(), bytes;
@@ -244,22 +246,23 @@ void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
     reply.array(static_cast<size_t>(std::ranges::count(text, '\n')) + 1);
     for (const auto line : std::views::split(text, '\n')) reply.bulk({line.begin(), line.end()});
   }
-  answer(call, std::move(bytes));
+  deliver_reply_later(call, std::move(bytes));
 }
 
-void SearchCommandRunner::query(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::start_query(const CommandCall& call, const Index& index) {
   counters_.indexes.queries.add_owned();
   const auto words = query_arguments(*call.spec, call.argv);
-  if (!words) return refuse(call, words.error().message);
+  if (!words) return deliver_error_later(call, words.error().message);
   auto question = search::SearchRequest::parse(index.definition, *words);
-  if (!question) return refuse(call, question.error().message);
+  if (!question) return deliver_error_later(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_search_request(index.definition, *words),
                         can_route_by_terms(index), call.spec->name == "FT.PROFILE"};
   if (plan.question->with_scores() && node_.level() < kKnnScoresLevel)
-    return refuse(call, needs_level("WITHSCORES", kKnnScoresLevel));
+    return deliver_error_later(call, needs_level("WITHSCORES", kKnnScoresLevel));
   if (plan.question->cursor()) {
-    if (plan.profiles) return refuse(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
-    if (node_.level() < kDocumentIndexesLevel) return refuse(call, needs_level("WITHCURSOR", kDocumentIndexesLevel));
+    if (plan.profiles) return deliver_error_later(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
+    if (node_.level() < kDocumentIndexesLevel)
+      return deliver_error_later(call, needs_level("WITHCURSOR", kDocumentIndexesLevel));
     plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
                          std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
       cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
@@ -317,10 +320,12 @@ ReplyDone SearchCommandRunner::reply_callback(const CommandCall& call) {
   return [&router = asker_.router, target = call.target](std::string_view reply) { router.deliver(target, reply); };
 }
 
-void SearchCommandRunner::answer(const CommandCall& call, std::string reply) {
+void SearchCommandRunner::deliver_reply_later(const CommandCall& call, std::string reply) {
   loop_.run_later([deliver = reply_callback(call), reply = std::move(reply)] { deliver(reply); });
 }
 
-void SearchCommandRunner::refuse(const CommandCall& call, std::string_view error) { answer(call, error_reply(error)); }
+void SearchCommandRunner::deliver_error_later(const CommandCall& call, std::string_view error) {
+  deliver_reply_later(call, error_reply(error));
+}
 
 }  // namespace cairn::server

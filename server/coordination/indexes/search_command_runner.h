@@ -31,20 +31,20 @@ class SearchCommandRunner : DataPlanePart {
   using Index = IndexRecord::Index;
 
   void execute(const CommandCall& call, bool is_current);
-  const IndexRecord& record_of(KeyPlace place) const;
-  void create(const CommandCall& call);
-  void drop(const CommandCall& call, const Index& index);
+  const IndexRecord& index_record_of(KeyPlace place) const;
+  void create_index(const CommandCall& call);
+  void drop_index(const CommandCall& call, const Index& index);
   void alter_index(const CommandCall& call, const Index& index);
-  void use_cursor(const CommandCall& call, const Index& index);
-  void list(const CommandCall& call);
+  void read_or_delete_cursor(const CommandCall& call, const Index& index);
+  void list_indexes(const CommandCall& call);
   void answer_info(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
-  void query(const CommandCall& call, const Index& index);
+  void start_query(const CommandCall& call, const Index& index);
   // Sends a request to the leader of the system range. `done` gets a reply for the client.
   void submit_index_change(const Request& request, ReplyDone done, bool awaits_ranges = false);
   ReplyDone reply_callback(const CommandCall& call);
-  void answer(const CommandCall& call, std::string reply);
-  void refuse(const CommandCall& call, std::string_view error);
+  void deliver_reply_later(const CommandCall& call, std::string reply);
+  void deliver_error_later(const CommandCall& call, std::string_view error);
 
   const IndexAsker asker_;
   SystemRowStore& system_rows_;

@@ -10,7 +10,8 @@ namespace cairn::server {
 
 void SearchCursors::open(Cursor cursor, int proto, ReplyDone done) {
   if (cursors_.size() >= kCursorsMax && !close_abandoned()) {
-    return refuse(fmt::format("ERR this node has {} open cursors; read or delete some", kCursorsMax), std::move(done));
+    return deliver_error_later(fmt::format("ERR this node has {} open cursors; read or delete some", kCursorsMax),
+                               std::move(done));
   }
   // Ids are random, so that one from another node or from before a restart finds nothing. JavaScript keeps 53 bits.
   constexpr uint64_t kIdMask = (uint64_t{1} << 53) - 1;
@@ -21,9 +22,9 @@ void SearchCursors::open(Cursor cursor, int proto, ReplyDone done) {
 }
 
 void SearchCursors::read(const Owner& owner, uint64_t id, uint64_t count, int proto, ReplyDone done) {
-  if (!has(owner, id)) return refuse(fmt::format("Cursor not found, id: {}", id), std::move(done));
+  if (!has(owner, id)) return deliver_error_later(fmt::format("Cursor not found, id: {}", id), std::move(done));
   const TimerId idle_timer = std::exchange(cursors_.at(id)->idle_timer, 0);
-  if (idle_timer == 0) return refuse("ERR another command is reading the cursor", std::move(done));
+  if (idle_timer == 0) return deliver_error_later("ERR another command is reading the cursor", std::move(done));
   loop_.cancel(idle_timer);
   send_rows(id, count, proto, std::move(done));
 }
@@ -64,11 +65,12 @@ void SearchCursors::send_rows(uint64_t id, uint64_t count, int proto, ReplyDone 
   const std::shared_ptr<Cursor> cursor = cursors_.at(id);
   const auto rows = std::make_shared<std::string>();
   if (count == 0) count = cursor->request->cursor()->rows;
-  loop_.run_long_command([cursor, rows, count, proto] { *rows = cursor->rows->next_rows(count, proto); },
-                         [this, id, cursor, rows, done = std::move(done)] { done(end_read(id, *cursor, *rows)); });
+  loop_.run_long_command(
+      [cursor, rows, count, proto] { *rows = cursor->rows->next_rows(count, proto); },
+      [this, id, cursor, rows, done = std::move(done)] { done(finish_read_and_build_reply(id, *cursor, *rows)); });
 }
 
-std::string SearchCursors::end_read(uint64_t id, Cursor& cursor, const std::string& rows) {
+std::string SearchCursors::finish_read_and_build_reply(uint64_t id, Cursor& cursor, const std::string& rows) {
   const size_t bytes_left = cursor.rows->bytes();
   const auto reserve = [&] { return memory_.try_reserve(cursor.memory, MemoryConsumer::kQueries, bytes_left); };
   bool fits = bytes_left == 0 || reserve();
@@ -91,7 +93,7 @@ void SearchCursors::close(uint64_t id) {
   loop_.run_long_command([cursor] { cursor->rows.reset(); }, [] {});
 }
 
-void SearchCursors::refuse(std::string_view error, ReplyDone done) const {
+void SearchCursors::deliver_error_later(std::string_view error, ReplyDone done) const {
   loop_.run_later([reply = error_reply(error), done = std::move(done)] { done(reply); });
 }
 

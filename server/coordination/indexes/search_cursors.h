@@ -54,9 +54,9 @@ class SearchCursors {
   bool has(const Owner& owner, uint64_t id) const;
   void send_rows(uint64_t id, uint64_t count, int proto, ReplyDone done);
   // Keeps the cursor for its next read, or closes it. Returns the whole reply for `rows`.
-  std::string end_read(uint64_t id, Cursor& cursor, const std::string& rows);
+  std::string finish_read_and_build_reply(uint64_t id, Cursor& cursor, const std::string& rows);
   void close(uint64_t id);
-  void refuse(std::string_view error, ReplyDone done) const;
+  void deliver_error_later(std::string_view error, ReplyDone done) const;
 
   const Loop& loop_;
   MemoryBudget& memory_;

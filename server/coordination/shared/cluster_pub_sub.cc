@@ -33,7 +33,7 @@ void ClusterPubSub::tell(NodeId node, const Notice& notice) {
   if (node.value != 0) {
     Peer& peer = peers_[node];
     notice.encode(peer.pending);
-    if (peer.pending.size() >= kNoticeFrameBytes) flush(node, peer);
+    if (peer.pending.size() >= kNoticeFrameBytes) send_pending_notices(node, peer);
     return;
   }
   for (const auto& [id, record] : node_.directory.nodes()) {
@@ -48,7 +48,7 @@ void ClusterPubSub::tell_before_reply(NodeId node, const Notice& notice) {
 
 void ClusterPubSub::flush_notices_before_reply(NodeId node) {
   const auto peer = peers_.find(node);
-  if (peer != peers_.end() && peer->second.precede_replies) flush(node, peer->second);
+  if (peer != peers_.end() && peer->second.precede_replies) send_pending_notices(node, peer->second);
 }
 
 uint64_t ClusterPubSub::bytes_queued_for(NodeId node) const {
@@ -61,7 +61,7 @@ bool ClusterPubSub::congested() const {
 }
 
 // A frame that cannot be sent still uses up a sequence number, so that the receiver notices the loss.
-void ClusterPubSub::flush(NodeId node, Peer& peer) {
+void ClusterPubSub::send_pending_notices(NodeId node, Peer& peer) {
   std::string frame;
   put_u8(frame, static_cast<uint8_t>(FrameKind::kNotices));
   put_varint(frame, ++peer.sent);
@@ -74,9 +74,9 @@ void ClusterPubSub::flush(NodeId node, Peer& peer) {
 }
 
 void ClusterPubSub::end_turn() {
-  hub_.listeners.deliver();
+  hub_.listeners.deliver_posted_notices();
   for (auto& [node, peer] : peers_) {
-    if (!peer.pending.empty()) flush(node, peer);
+    if (!peer.pending.empty()) send_pending_notices(node, peer);
   }
 }
 
@@ -90,10 +90,10 @@ void ClusterPubSub::tick(Instant now) {
     // again.
     if (may_rest && relay_.hop_for_notices(node).value == 0) peer.news_at = now;
     const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
-    if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) flush(node, peer);
+    if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) send_pending_notices(node, peer);
     if (may_rest && relay_.hop_for_notices(node).value != 0) peer.heard_at = now;
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
-    if (!std::exchange(peer.silent, true)) deliver({.kind = Notice::Kind::kAllChanged});
+    if (!std::exchange(peer.silent, true)) deliver_to_local_clients({.kind = Notice::Kind::kAllChanged});
     // A node that is silent but reachable is only busy, so its subscriptions are kept.
     if (relay_.hop_for_notices(node).value != 0) continue;
     audience_->forget(node);
@@ -137,25 +137,26 @@ void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
   if (std::exchange(peer.silent, false) || gap || restarted) {
     if (gap) counters_.notice_gaps.add_owned();
     peer.changed = {};
-    deliver({.kind = Notice::Kind::kAllChanged});
+    deliver_to_local_clients({.kind = Notice::Kind::kAllChanged});
     tell(from.node, {.kind = Notice::Kind::kAskListeners});
     send_subscriptions(from.node);
   }
   while (!in.at_end()) {
     auto notice = Notice::decode(in);
     if (!notice) return;
-    on_notice(from.node, std::move(*notice));
+    dispatch_peer_notice(from.node, std::move(*notice));
   }
 }
 
-void ClusterPubSub::on_notice(NodeId from, Notice notice) {
+void ClusterPubSub::dispatch_peer_notice(NodeId from, Notice notice) {
   switch (notice.kind) {
     case Notice::Kind::kListeners: return on_subscription(from, notice);
     case Notice::Kind::kListenersAnew: return audience_->forget(from);
     case Notice::Kind::kAskListeners: return send_subscriptions(from);
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
-        return tell(from, {.kind = Notice::Kind::kConfirmed, .data = answer_to(notice), .number = notice.number});
+        return tell(from,
+                    {.kind = Notice::Kind::kConfirmed, .data = answer_peer_question(notice), .number = notice.number});
       return system_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
         if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
       });
@@ -163,7 +164,7 @@ void ClusterPubSub::on_notice(NodeId from, Notice notice) {
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // The sender has validated the script.
     case Notice::Kind::kChanged: return on_key_change(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
-    default: return deliver(std::move(notice));
+    default: return deliver_to_local_clients(std::move(notice));
   }
 }
 
@@ -189,7 +190,7 @@ void ClusterPubSub::await_peer_acks(Task done) {
                  [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
 
-void ClusterPubSub::when_applied(LogIndex index, Duration limit, Task done) {
+void ClusterPubSub::await_applied_on_peers(LogIndex index, Duration limit, Task done) {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self()) nodes.insert(id);
@@ -206,16 +207,18 @@ void ClusterPubSub::ask_about_clients(std::string words, Duration limit, std::fu
 void ClusterPubSub::count_keys(std::function<void(KeyCounts)> done) {
   ask_to_confirm(nodes_within_reach(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
                  [this, done = std::move(done)](PeerAnswers answers) {
-                   answers.texts.push_back(key_counter_.report());
-                   done(key_counter_.sum(answers.texts));
+                   answers.texts.push_back(key_counter_.encode_local_counts());
+                   done(key_counter_.sum_node_reports(answers.texts));
                  });
 }
 
-KeyCounts ClusterPubSub::count_keys_here() const { return key_counter_.sum(std::array{key_counter_.report()}); }
+KeyCounts ClusterPubSub::count_keys_here() const {
+  return key_counter_.sum_node_reports(std::array{key_counter_.encode_local_counts()});
+}
 
-std::string ClusterPubSub::answer_to(const Notice& request) {
+std::string ClusterPubSub::answer_peer_question(const Notice& request) {
   switch (static_cast<Question>(request.slot)) {
-    case Question::kKeyCounts: return key_counter_.report();
+    case Question::kKeyCounts: return key_counter_.encode_local_counts();
     case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
     default: return {};
   }
@@ -228,7 +231,7 @@ void ClusterPubSub::ask_to_confirm(std::set<NodeId> nodes, Notice request, Durat
   request.number = (node_.identity.incarnation.value << kSessionBits) + ++last_number_;
   for (const NodeId node : nodes) {
     tell(node, request);
-    if (Peer& peer = peers_[node]; !peer.pending.empty()) flush(node, peer);
+    if (Peer& peer = peers_[node]; !peer.pending.empty()) send_pending_notices(node, peer);
   }
   confirmations_[request.number] = {std::move(nodes), std::move(done)};
   loop_.run_after(limit, [this, number = request.number] { on_confirmation(number, {}); });

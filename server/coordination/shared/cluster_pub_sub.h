@@ -44,7 +44,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
   // `done` runs when every member has applied the system range up to `index`, or after `limit`.
-  void when_applied(LogIndex index, Duration limit, Task done);
+  void await_applied_on_peers(LogIndex index, Duration limit, Task done);
 
   // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
   // `client_node` is where the command came from, or 0 for this node. It calls no replica.
@@ -92,14 +92,14 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   };
 
   // cluster_pub_sub.cc
-  void flush(NodeId node, Peer& peer);
+  void send_pending_notices(NodeId node, Peer& peer);
   uint64_t bytes_queued_for(NodeId node) const;
   void send_subscriptions(NodeId node);
-  void on_notice(NodeId from, Notice notice);
+  void dispatch_peer_notice(NodeId from, Notice notice);
   void on_subscription(NodeId from, const Notice& notice);
   std::set<NodeId> nodes_within_reach() const;
   void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
-  std::string answer_to(const Notice& request);
+  std::string answer_peer_question(const Notice& request);
   void on_confirmation(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
 
   // cluster_pub_sub_delivery.cc
@@ -107,8 +107,8 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void send_key_invalidations(NodeId client_node, Notices notices);
   void tell_before_reply(NodeId node, const Notice& notice);
   void on_key_change(NodeId from, Notice notice);
-  void deliver(Notice notice);
-  bool is_repeated(const Notice& message);
+  void deliver_to_local_clients(Notice notice);
+  bool check_and_record_duplicate(const Notice& message);
 
   Ranges& ranges_;
   Relay& relay_;

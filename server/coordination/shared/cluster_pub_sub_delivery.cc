@@ -53,7 +53,7 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
       case Notice::Kind::kShardMessage: send_message(range, std::move(notice)); break;
       case Notice::Kind::kCommand:
         if (audience_->count(Topic::kCommands, {}, client_node) == 0) break;
-        client_node == self() ? deliver(std::move(notice)) : tell(client_node, notice);
+        client_node == self() ? deliver_to_local_clients(std::move(notice)) : tell(client_node, notice);
         break;
       case Notice::Kind::kLogLine: {
         constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn};
@@ -63,7 +63,7 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
         break;
       }
       case Notice::Kind::kScriptCalls:
-        client_node == self() || level() < kJoinedNoticesLevel ? deliver(std::move(notice))
+        client_node == self() || level() < kJoinedNoticesLevel ? deliver_to_local_clients(std::move(notice))
                                                                : tell_before_reply(client_node, notice);
         break;
       case Notice::Kind::kFeedEvent:
@@ -91,7 +91,7 @@ void ClusterPubSub::send_message(RangeId range, Notice message) {
   audience_->nodes_of(message.kind, message.name, receivers_);
   bool here = false;
   for (const NodeId node : receivers_) node == self() ? void(here = true) : tell(node, message);
-  if (here) deliver(std::move(message));
+  if (here) deliver_to_local_clients(std::move(message));
 }
 
 void ClusterPubSub::send_to_home_ranges() {
@@ -124,7 +124,7 @@ void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) 
     const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
     if (all) {
       const Notice notice{.kind = Notice::Kind::kAllChanged};
-      node == self() ? deliver(notice) : tell_before_reply(node, notice);
+      node == self() ? deliver_to_local_clients(notice) : tell_before_reply(node, notice);
     }
     if (node == self()) {
       if (!keys.empty()) hub_.listeners.post(ClientTracking::Change{{keys.begin(), keys.end()}, sender});
@@ -147,7 +147,7 @@ void ClusterPubSub::on_key_change(NodeId from, Notice notice) {
     hub_.listeners.post(ClientTracking::Change{std::exchange(keys, {}), notice.sender});
 }
 
-bool ClusterPubSub::is_repeated(const Notice& message) {
+bool ClusterPubSub::check_and_record_duplicate(const Notice& message) {
   if (message.sender == 0) return false;
   const auto [last, is_new] = seen_.try_emplace(message.sender);
   if (const auto earlier = is_new ? seen_before_.find(message.sender) : seen_before_.end();
@@ -158,7 +158,7 @@ bool ClusterPubSub::is_repeated(const Notice& message) {
   return false;
 }
 
-void ClusterPubSub::deliver(Notice notice) {
+void ClusterPubSub::deliver_to_local_clients(Notice notice) {
   Listeners& listeners = hub_.listeners;
   switch (notice.kind) {
     case Notice::Kind::kMessage:
@@ -169,12 +169,13 @@ void ClusterPubSub::deliver(Notice notice) {
           notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
       const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
                                                                           self()) != nullptr;
-      if (!is_repeated(notice)) listeners.post(std::move(notice), foreign);
+      if (!check_and_record_duplicate(notice)) listeners.post(std::move(notice), foreign);
       return;
     }
     case Notice::Kind::kCommand:
       if (std::vector<std::string_view> words; read_words(notice.data, words) && !words.empty())
-        listeners.show(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua", words);
+        listeners.post_monitor_line(loop_.own_clock().wall_ms() * 1000, static_cast<uint32_t>(notice.number), "lua",
+                                    words);
       return;
     case Notice::Kind::kScriptCalls: return hub_.script_has_run(notice.data);
     case Notice::Kind::kAllChanged:

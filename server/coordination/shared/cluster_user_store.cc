@@ -37,7 +37,7 @@ void ClusterUserStore::follow_directory() {
   acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
-  if (table.follow_keyspaces(by_number_)) repair_database_rules();
+  if (table.revoke_deleted_databases(by_number_)) repair_database_rules();
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
 }
@@ -48,7 +48,7 @@ void ClusterUserStore::repair_database_rules() {
   const auto done = [this](std::string_view reply) {
     loop_.run_after(reply.starts_with('-') ? kStaleAfter : 0, [this] {
       mending_ = false;
-      if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).follow_keyspaces(by_number_))
+      if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).revoke_deleted_databases(by_number_))
         repair_database_rules();
     });
   };
@@ -63,9 +63,9 @@ void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent
     acl::UserTable table = before;
     table.next_version();
     const std::string unchanged = table.encode();
-    table.follow_keyspaces(hub_.keyspaces.by_number);
+    table.revoke_deleted_databases(hub_.keyspaces.by_number);
     if (const Result<void> edited = edit(table); !edited) return edited.error();
-    table.follow_keyspaces(hub_.keyspaces.by_number);
+    table.revoke_deleted_databases(hub_.keyspaces.by_number);
     const acl::NodeLocks& locks = hub_.users.locks;
     if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
       return Error{judged.error().code, "ERR " + judged.error().message};

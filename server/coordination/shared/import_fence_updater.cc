@@ -24,18 +24,18 @@ bool ImportFenceUpdater::has_applied(LogIndex system_index) const {
   return system != nullptr && node_.directory_loaded && system->applied() >= system_index;
 }
 
-void ImportFenceUpdater::update(Replica& replica) const {
+void ImportFenceUpdater::update_import_fence(Replica& replica) const {
   replica.set_retention({replica.retention().ms, accepted_import_id(replica), replica.retention().cache});
 }
 
 void ImportFenceUpdater::update_replicas(KeyspaceId keyspace) {
   for (const auto& [range, replica] : ranges_.all()) {
-    if (range != kSystemRange && replica->keyspace() == keyspace) update(*replica);
+    if (range != kSystemRange && replica->keyspace() == keyspace) update_import_fence(*replica);
   }
 }
 
 void ImportFenceUpdater::on_fence_seen_in_log(Replica& replica, LogIndex system_index) {
-  if (has_applied(system_index) || rumored_[replica.keyspace()] >= system_index) return update(replica);
+  if (has_applied(system_index) || rumored_[replica.keyspace()] >= system_index) return update_import_fence(replica);
   rumored_[replica.keyspace()] = system_index;
   update_replicas(replica.keyspace());
 }
@@ -63,7 +63,7 @@ void ImportFenceUpdater::confirm_import_for_leaders() {
       Replica* replica = ranges_.find(range);
       if (replica == nullptr) continue;
       confirmed_[range] = term;
-      update(*replica);
+      update_import_fence(*replica);
     }
   });
 }

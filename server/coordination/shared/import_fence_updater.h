@@ -31,7 +31,7 @@ class ImportFenceUpdater : DataPlanePart {
 
  private:
   bool has_applied(LogIndex system_index) const;
-  void update(Replica& replica) const;
+  void update_import_fence(Replica& replica) const;
   void update_replicas(KeyspaceId keyspace);
 
   Ranges& ranges_;

@@ -59,7 +59,7 @@ void KeyCounter::drop_counts_inherited_from_split() {
                 [&](const auto& entry) { return !uncounted.contains(ranges_.find(entry.first)->keyspace()); });
 }
 
-std::string KeyCounter::report() const {
+std::string KeyCounter::encode_local_counts() const {
   std::string report;
   for (const auto& [range, replica] : ranges_.all()) {
     const sharding::RangeDescriptor& shape = replica->shape();
@@ -79,7 +79,7 @@ std::string KeyCounter::report() const {
   return report;
 }
 
-KeyCounts KeyCounter::sum(std::span<const std::string> reports) const {
+KeyCounts KeyCounter::sum_node_reports(std::span<const std::string> reports) const {
   std::map<RangeId, ReplicaCount> newest;
   for (const std::string& report : reports) {
     for (Decoder in(report); in.ok() && !in.at_end();) {

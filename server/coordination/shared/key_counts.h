@@ -19,11 +19,12 @@ class KeyCounter {
  public:
   KeyCounter(const Loop& loop, const NodeState& node, Ranges& ranges) : loop_(loop), node_(node), ranges_(ranges) {}
 
-  void tick();                 // Makes the tablets that a split or merge has created count their keys.
-  std::string report() const;  // Returns the counts of all replicas on this node, for sum() on any node.
+  void tick();  // Makes the tablets that a split or merge has created count their keys.
+  std::string encode_local_counts()
+      const;  // Returns the counts of all replicas on this node, for sum_node_reports() on any node.
   // Counts each range once, by the replica that has applied most. A range that no report names counts as empty. If a
   // split or merge has made that range, a complete sum of the last minute is returned instead.
-  KeyCounts sum(std::span<const std::string> reports) const;
+  KeyCounts sum_node_reports(std::span<const std::string> reports) const;
 
  private:
   struct Counting {

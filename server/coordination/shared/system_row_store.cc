@@ -137,7 +137,7 @@ void SystemRowStore::catch_up_for_waiters() {
   });
 }
 
-void SystemRowStore::fill_vacancy(uint32_t number, ReplyDone done) {
+void SystemRowStore::create_keyspace_for_database(uint32_t number, ReplyDone done) {
   std::vector<ReplyDone>& fillers = fillers_[number];
   fillers.push_back(std::move(done));
   if (fillers.size() == 1) try_create_keyspace(number, loop_.now() + node_.options.wait_for_leader);
@@ -197,7 +197,7 @@ void SystemRowStore::await_visible_on_all_nodes(ReplyDone done) {
   catch_up([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };
     if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
-    pub_sub_.when_applied(index, kSharedLeaseOver, answer);
+    pub_sub_.await_applied_on_peers(index, kSharedLeaseOver, answer);
   });
 }
 

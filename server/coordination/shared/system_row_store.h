@@ -26,7 +26,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
     try_change(name, std::move(change), std::move(done), 0);
   }
   void refresh_keyspaces(ReplyDone done) override;
-  void fill_vacancy(uint32_t number, ReplyDone done) override;
+  void create_keyspace_for_database(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end(); }
   ImportFenceUpdater& import_watch() { return import_watch_; }
@@ -65,7 +65,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   // they came.
   std::vector<ReplyDone> learners_;
   bool learning_ = false;
-  // The callers of fill_vacancy(), by the database number for which they wait.
+  // The callers of create_keyspace_for_database(), by the database number for which they wait.
   std::map<uint32_t, std::vector<ReplyDone>> fillers_;
 };
 

@@ -54,7 +54,7 @@ void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::fu
   }
   loop_.traces().add(trace, {}, {TraceStepKind::kAnswered});
   open->second = {open->second.session, std::move(reply), proto, std::move(done), loop_.now()};
-  loop_.stopped() ? answer(trace) : loop_.run_later([this, trace] { request_trace_parts(trace); });
+  loop_.stopped() ? reply_with_merged_trace(trace) : loop_.run_later([this, trace] { request_trace_parts(trace); });
 }
 
 std::set<NodeId> TraceCollector::nodes_to_ask(const Open& open) const {
@@ -83,11 +83,11 @@ void TraceCollector::on_reports(TraceId trace, Instant asked_at, RangeReport fou
   if (std::ranges::any_of(nodes_to_ask(open), [&](NodeId node) { return !open.parts.contains(node); }))
     return loop_.run_later([this, trace] { request_trace_parts(trace); });
   const bool is_late = ++open.rounds >= kTraceRoundsMin && loop_.now() >= open.answered_at + kSettleMax;
-  if (is_late || is_trace_complete(open.parts)) return answer(trace);
+  if (is_late || is_trace_complete(open.parts)) return reply_with_merged_trace(trace);
   loop_.run_after(kAskForStepsAgainAfter, [this, trace] { request_trace_parts(trace); });
 }
 
-void TraceCollector::answer(TraceId trace) {
+void TraceCollector::reply_with_merged_trace(TraceId trace) {
   Open open = std::move(open_.at(trace));
   open.parts[node_.identity.node] = {host_.own_part(trace)};
   cancel(trace);
@@ -125,7 +125,7 @@ void TraceCollector::stop() {
     if (open.done) answered.push_back(trace);
   }
   for (const TraceId trace : answered) {
-    if (open_.contains(trace)) answer(trace);
+    if (open_.contains(trace)) reply_with_merged_trace(trace);
   }
 }
 

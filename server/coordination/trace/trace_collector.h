@@ -46,7 +46,7 @@ class TraceCollector final : public Tracer, DataPlanePart {
   void request_trace_parts(TraceId trace);
   void on_reports(TraceId trace, Instant asked_at, RangeReport found);
   std::set<NodeId> nodes_to_ask(const Open& open) const;
-  void answer(TraceId trace);
+  void reply_with_merged_trace(TraceId trace);
 
   Host host_;
   std::map<TraceId, Open> open_;

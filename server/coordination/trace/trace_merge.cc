@@ -29,7 +29,7 @@ MessageEnds message_ends(const TraceParts& parts) {
   return messages;
 }
 
-int64_t signed_span(Instant from, Instant to) { return static_cast<int64_t>(to - from); }
+int64_t signed_time_difference(Instant from, Instant to) { return static_cast<int64_t>(to - from); }
 
 // Returns for each node what has to be added to its clock to get that of `origin`.
 std::map<NodeId, int64_t> clock_offsets(const TraceParts& parts, const MessageEnds& messages, NodeId origin) {
@@ -39,7 +39,8 @@ std::map<NodeId, int64_t> clock_offsets(const TraceParts& parts, const MessageEn
   std::map<NodeId, Bounds> bounds{{origin, {}}};
   for (const auto& [node, part] : parts) {
     const ReplicaReport& report = part.report;
-    bounds.try_emplace(node, signed_span(report.clock, part.asked_at), signed_span(report.clock, report.heard_at));
+    bounds.try_emplace(node, signed_time_difference(report.clock, part.asked_at),
+                       signed_time_difference(report.clock, report.heard_at));
   }
   // Each pass carries the bounds one message further, and no chain needs more than one message for each node.
   bool changed = true;
@@ -48,7 +49,7 @@ std::map<NodeId, int64_t> clock_offsets(const TraceParts& parts, const MessageEn
     for (const auto& [key, ends] : messages) {
       if (ends.first == nullptr || ends.second == nullptr) continue;
       const auto& [sender, receiver, id] = key;
-      const int64_t span = signed_span(ends.first->at, ends.second->at);
+      const int64_t span = signed_time_difference(ends.first->at, ends.second->at);
       Bounds &from = bounds.at(sender), &to = bounds.at(receiver);
       const bool lowers = sender != origin && to.high + span < from.high;
       const bool raises = receiver != origin && from.low - span > to.low;
@@ -103,7 +104,7 @@ std::vector<MergedStep> merge_steps(const TraceParts& parts, NodeId origin) {
       const TracedEvent* cause =
           event.message != 0 && event.to == 0 ? messages.at(message_key(node, event)).first : nullptr;
       const auto number = numbers.find(cause);
-      const int64_t time = std::max<int64_t>(signed_span(began, event.at) + offsets.at(node), 0);
+      const int64_t time = std::max<int64_t>(signed_time_difference(began, event.at) + offsets.at(node), 0);
       const std::tuple rank(cause != nullptr && number == numbers.end(), time, node != origin);
       if (best_rank && *best_rank <= rank) continue;
       best_rank = rank;

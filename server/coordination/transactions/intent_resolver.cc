@@ -27,7 +27,7 @@ void IntentResolver::send_commit_to_ranges(const std::shared_ptr<Commit>& commit
   const std::vector<std::string> keys(std::make_move_iterator(untold.begin()), std::make_move_iterator(end));
   untold.erase(untold.begin(), end);
   ++commit->unanswered;
-  commit->sender.resolve(commit->id, keys, commit->resolution, [this, commit](bool all) {
+  commit->sender.send_resolve_steps(commit->id, keys, commit->resolution, [this, commit](bool all) {
     CAIRN_ASSERT(commit->unanswered > 0);
     commit->all_followed = commit->all_followed && all;
     if (--commit->unanswered > 0 || !commit->untold.empty()) return;
@@ -65,7 +65,7 @@ void IntentResolver::tick() {
     // Drop the locks of a slow coordinator that blocks others. It would hold them for many slow round trips, and then
     // take new ones at once.
     for (const auto& [node, ailment] : node_.network.ill_nodes()) {
-      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->holds_up_others(node))
+      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->node_blocks_waiting_commands(node))
         participant->drop_origin(node);
     }
     for (TransactionParticipant::Overdue& item : participant->take_overdue())
@@ -78,7 +78,7 @@ void IntentResolver::tick() {
       if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
       if (item.decided || (reply != kCommitted && reply != kAborted)) return;
       counters_.transactions.settled.add_owned();
-      sender.resolve(item.id, {item.key}, encode_resolution(reply == kCommitted), {});
+      sender.send_resolve_steps(item.id, {item.key}, encode_resolution(reply == kCommitted), {});
     };
     if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
       told(kCommitted);

@@ -100,7 +100,7 @@ void TransactionAttempt::register_initial_keys() {
 void TransactionAttempt::lock_and_fetch_missing() {
   if (end_if_over_limits()) return;
   if (unplaced_.empty()) {
-    unplaced_ = evaluation().rows().take_missed();
+    unplaced_ = evaluation().rows().take_keys_to_fetch();
     std::ranges::reverse(unplaced_);
   }
   for (; !unplaced_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unplaced_.pop_back())
@@ -116,7 +116,7 @@ void TransactionAttempt::lock_and_fetch_missing() {
     return send_to_ranges(&TransactionAttempt::try_lock_range);
   unlocked->whole = plan_.mode == LockMode::kWholeRange;
   request_locks_and_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
-  count_reply();
+  continue_if_last_reply();
 }
 
 bool TransactionAttempt::end_if_over_limits() {
@@ -188,7 +188,7 @@ void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec&
   sender_.send(spec, asked.first_key, {plan_.id, token, body, keys},
                [self = shared_from_this(), share, key_count, request = std::move(request)](std::string_view reply) {
                  self->on_rows_reply(share, key_count, request, reply);
-                 self->count_reply();
+                 self->continue_if_last_reply();
                });
 }
 
@@ -307,14 +307,14 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
   if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);
   // The range with the most effects records the decision, because its effects are then logged only once.
   anchor_ = static_cast<size_t>(largest - parts.begin());
-  prepare();
+  begin_prepare_phase();
 }
 
 // ---- the end ----
 
 // Releases the locks. If every leader confirms that it still had them, they were all held at one moment.
 void TransactionAttempt::release_and_confirm_locks() {
-  begin_parallel_requests(&TransactionAttempt::commit);
+  begin_parallel_requests(&TransactionAttempt::resolve_intents_and_finish);
   send_to_ranges(&TransactionAttempt::release_range);
 }
 
@@ -343,7 +343,7 @@ std::vector<std::string> TransactionAttempt::optional_step_arguments() {
 }
 
 // Even a range that was only read gets a replicated intent, because followers and scans do not see in-memory locks.
-void TransactionAttempt::prepare() {
+void TransactionAttempt::begin_prepare_phase() {
   CAIRN_ASSERT(!preparing_ && !over_);
   preparing_ = true;
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
@@ -391,7 +391,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
 // A missing record proves nothing, because it is deleted once all ranges have committed. A present one proves only a
 // majority, which is not enough if the client demands all replicas.
 void TransactionAttempt::on_decision_reply(std::string_view reply) {
-  if (reply == kStepDone) return commit();
+  if (reply == kStepDone) return resolve_intents_and_finish();
   const Outcome outcome = outcome_of(reply);
   if (!is_indeterminate(outcome)) {
     deciding_ = false;
@@ -400,17 +400,17 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
   }
   auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
     if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
-      return self->commit();
+      return self->resolve_intents_and_finish();
     if (decision == kCommitted || decision == kAborted)
-      self->sender_.resolve(self->plan_.id, self->non_anchor_range_keys(), encode_resolution(decision == kCommitted),
-                            {});
+      self->sender_.send_resolve_steps(self->plan_.id, self->non_anchor_range_keys(),
+                                       encode_resolution(decision == kCommitted), {});
     self->end(End::kUnknown, error);
   };
   sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
                loop_.now() + kAskAnchorFor);
 }
 
-void TransactionAttempt::commit() {
+void TransactionAttempt::resolve_intents_and_finish() {
   CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
   if (!deciding_ || shares_.size() == 1) return end(End::kDone);
   Task resolved = plan_.awaits_all ? Task([self = shared_from_this()] { self->end(End::kDone); }) : Task();
@@ -491,18 +491,18 @@ void TransactionAttempt::send_to_ranges(Send send, size_t first) {
     }
     keys_in_turn_ += (this->*send)(share);
   }
-  count_reply();
+  continue_if_last_reply();
 }
 
 ReplyDone TransactionAttempt::make_step_reply_callback() {
   ++unanswered_;
   return [self = shared_from_this()](std::string_view reply) {
     if (reply != kStepDone) self->record_failure(reply);
-    self->count_reply();
+    self->continue_if_last_reply();
   };
 }
 
-void TransactionAttempt::count_reply() {
+void TransactionAttempt::continue_if_last_reply() {
   CAIRN_ASSERT(unanswered_ > 0);
   if (--unanswered_ > 0 || over_) return;
   if (trouble_) return end(*trouble_, std::string(error_));

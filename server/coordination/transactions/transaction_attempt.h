@@ -114,10 +114,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void lock_dummy_key();
   void on_evaluated(TransactionEvaluator::Result result);
   void release_and_confirm_locks();
-  void prepare();
+  void begin_prepare_phase();
   void send_commit_decision();
   void on_decision_reply(std::string_view reply);
-  void commit();
+  void resolve_intents_and_finish();
   size_t release_range(size_t share);
   size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
@@ -126,12 +126,12 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   std::vector<std::string> non_anchor_range_keys() const;
   void renew_lock_leases();
 
-  // Begins a round of parallel requests, which are sent between this call and count_reply(). `next` runs when all of
-  // them are answered, unless one has failed.
+  // Begins a round of parallel requests, which are sent between this call and continue_if_last_reply(). `next` runs
+  // when all of them are answered, unless one has failed.
   void begin_parallel_requests(Next next);
-  // Sends a request to each range of the transaction, and calls count_reply().
+  // Sends a request to each range of the transaction, and calls continue_if_last_reply().
   void send_to_ranges(Send send, size_t first = 0);
-  void count_reply();
+  void continue_if_last_reply();
   void continue_later(Next next);
   ReplyDone make_step_reply_callback();
   void record_failure(std::string_view reply);

@@ -144,7 +144,7 @@ bool TransactionCoordinator::may_batch_across_connections(const Member& member) 
 }
 
 void TransactionCoordinator::submit(Member member) {
-  if (stopped_) return answer(member, kShuttingDown);
+  if (stopped_) return reply_and_start_next(member, kShuttingDown);
   const uint64_t session = member.command.target().id;
   std::vector<std::string_view> argv;
   count_toward_range_load(member.command.call(argv));
@@ -180,10 +180,10 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
     members.emplace_back(std::move(waiting.front())).began = loop_.now();
   }
   found->second.running = members.size();
-  run(std::move(members));
+  start_or_join_group(std::move(members));
 }
 
-void TransactionCoordinator::run(std::vector<Member> members) {
+void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {
   Member& member = members.front();
   const bool joins = members.size() == 1 && may_batch_across_connections(member);
   Group* leading = nullptr;
@@ -202,7 +202,7 @@ void TransactionCoordinator::run(std::vector<Member> members) {
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
   }
-  start(add_group(std::move(members), joins).number);
+  start_attempt(add_group(std::move(members), joins).number);
 }
 
 TransactionCoordinator::Group& TransactionCoordinator::add_group(std::vector<Member> members, bool claims) {
@@ -232,7 +232,7 @@ void TransactionCoordinator::start_transactions_queued_behind(Group& group) {
   // Other nodes probably want the same hot key, so the next group queues for its locks at once, at one round trip per
   // range. Commands with many keys overlap only by chance, and first try all their ranges in parallel.
   next.in_order = !has_many_keys(next.members.front().command);
-  start_later(next, 0);
+  start_attempt_later(next, 0);
 }
 
 // ---- attempts ----
@@ -248,12 +248,12 @@ bool TransactionCoordinator::client_still_waits(const Member& member) const {
   return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) && !given_up;
 }
 
-void TransactionCoordinator::start_later(const Group& group, Duration delay) {
-  Task task = [this, number = group.number] { start(number); };
+void TransactionCoordinator::start_attempt_later(const Group& group, Duration delay) {
+  Task task = [this, number = group.number] { start_attempt(number); };
   delay == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(delay, std::move(task)));
 }
 
-void TransactionCoordinator::start(uint64_t number) {
+void TransactionCoordinator::start_attempt(uint64_t number) {
   if (!groups_.contains(number)) return;
   Group& group = groups_.at(number);
   CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
@@ -272,7 +272,7 @@ void TransactionCoordinator::start(uint64_t number) {
     const auto script = listing_scripts_.empty() ? std::nullopt : script_of(group.members);
     if (script && listing_scripts_.contains(*script))
       group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
-    if (group.listings > kRangesListedSinglyMax) add_all_ranges(group, keyspace);
+    if (group.listings > kRangesListedSinglyMax) add_lock_key_per_range(group, keyspace);
     const TraceId trace = commands.front().target().trace;
     const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency).traced_as(trace);
     if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
@@ -281,14 +281,14 @@ void TransactionCoordinator::start(uint64_t number) {
     };
     const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
         loop_, intent_resolver_, sender, plan_for(group),
-        std::make_shared<TransactionEvaluator>(std::move(commands), facts_of(keyspace)),
+        std::make_shared<TransactionEvaluator>(std::move(commands), evaluation_facts_for(keyspace)),
         TransactionAttempt::Owner{all_wanted, [this, number](End how) { on_attempt_ended(number, how); }});
     attempt->start(std::exchange(group.further_keys, {}));
   }
-  for (Member& member : unwanted) answer(member, error_reply(kClientClosed));
+  for (Member& member : unwanted) reply_and_start_next(member, error_reply(kClientClosed));
 }
 
-void TransactionCoordinator::add_all_ranges(Group& group, KeyspaceId keyspace) const {
+void TransactionCoordinator::add_lock_key_per_range(Group& group, KeyspaceId keyspace) const {
   for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
     const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
     group.further_keys.insert(routing_key_for_position(keyspace, start));
@@ -329,7 +329,7 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
   return plan;
 }
 
-TransactionEvaluator::Facts TransactionCoordinator::facts_of(KeyspaceId keyspace) const {
+TransactionEvaluator::Facts TransactionCoordinator::evaluation_facts_for(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
   TransactionEvaluator::Facts facts{
       {},
@@ -375,10 +375,10 @@ void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
     Member& member = group.members[i];
     if (how == End::kDone) {
       metrics.duration.record_owned(loop_.now() - member.began);
-      answer(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
+      reply_and_start_next(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
     } else {
       metrics.failed.add_owned();
-      answer(member, again ? kNeverLocked : attempt->error());
+      reply_and_start_next(member, again ? kNeverLocked : attempt->error());
     }
   }
 }
@@ -407,7 +407,7 @@ void TransactionCoordinator::try_again(Group& group, End how) {
   // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
   // have just changed, so it backs off.
   const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
-  start_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
+  start_attempt_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
 }
 
 void TransactionCoordinator::run_individually(std::vector<Member> members) {
@@ -421,7 +421,7 @@ void TransactionCoordinator::run_individually(std::vector<Member> members) {
   }
 }
 
-void TransactionCoordinator::answer(Member& member, std::string_view reply, TransactionReadCache* rows) {
+void TransactionCoordinator::reply_and_start_next(Member& member, std::string_view reply, TransactionReadCache* rows) {
   const uint64_t session = member.command.target().id;
   if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
     line->second.waiting.empty() ? void(lines_.erase(line))
@@ -449,11 +449,11 @@ void TransactionCoordinator::stop() {
   }
   for (auto& [number, group] : groups) {
     const bool unknown = group.attempt && group.attempt->wrote();
-    for (Member& member : group.members) answer(member, unknown ? kStopsUndecided : kShuttingDown);
-    for (Member& member : group.followers) answer(member, kShuttingDown);
+    for (Member& member : group.members) reply_and_start_next(member, unknown ? kStopsUndecided : kShuttingDown);
+    for (Member& member : group.followers) reply_and_start_next(member, kShuttingDown);
   }
   for (auto& [session, line] : lines) {
-    for (Member& member : line.waiting) answer(member, kShuttingDown);
+    for (Member& member : line.waiting) reply_and_start_next(member, kShuttingDown);
   }
 }
 

@@ -78,24 +78,24 @@ class TransactionCoordinator : DataPlanePart {
 
   void count_toward_range_load(const CommandCall& call);
   void start_next_of_session(uint64_t session);
-  void run(std::vector<Member> members);
+  void start_or_join_group(std::vector<Member> members);
   bool try_read_without_locks(const CommandCall& call, RespWriter& reply);
   // Whether the transaction may commit in one batch with transactions of other connections.
   bool may_batch_across_connections(const Member& member) const;
   bool client_still_waits(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
   void claim_keys(Group& group, const OwnedCommand& command);
-  void start_later(const Group& group, Duration delay);
-  void start(uint64_t number);
-  void add_all_ranges(Group& group, KeyspaceId keyspace) const;
+  void start_attempt_later(const Group& group, Duration delay);
+  void start_attempt(uint64_t number);
+  void add_lock_key_per_range(Group& group, KeyspaceId keyspace) const;
   void remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt);
   TransactionAttempt::Plan plan_for(Group& group);
-  TransactionEvaluator::Facts facts_of(KeyspaceId keyspace) const;
+  TransactionEvaluator::Facts evaluation_facts_for(KeyspaceId keyspace) const;
   void on_attempt_ended(uint64_t number, End how);
   void try_again(Group& group, End how);
   void start_transactions_queued_behind(Group& group);
   void run_individually(std::vector<Member> members);
-  void answer(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
+  void reply_and_start_next(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
 
   Ranges& ranges_;
   RangeRouter& router_;

@@ -318,7 +318,7 @@ bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
 }
 
 bool TransactionEvaluator::track_and_check_write(std::string_view row_key, bool is_prefix) {
-  if (index_updater_) index_updater_->note(row_key, is_prefix);
+  if (index_updater_) index_updater_->note_written_row(row_key, is_prefix);
   return key_of(row_key) != nullptr;
 }
 

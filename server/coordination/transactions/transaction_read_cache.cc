@@ -121,7 +121,7 @@ Key& TransactionReadCache::find_or_add_key(std::string_view name) {
   key.name = name;
   key.prefix = at->first;
   name_bytes_ += name.size();
-  mark_missed(key);
+  mark_key_for_fetch(key);
   return key;
 }
 
@@ -139,7 +139,7 @@ Key* TransactionReadCache::key_of(std::string_view row_key) {
   return &find_or_add_key(name);
 }
 
-void TransactionReadCache::mark_missed(Key& key) {
+void TransactionReadCache::mark_key_for_fetch(Key& key) {
   if (!std::exchange(key.listed, true)) missed_.push_back(&key);
 }
 
@@ -164,7 +164,7 @@ RowResult TransactionReadCache::get(std::string_view row_key) {
   key->seen_bytes += kBytesOfLook;
   if (const auto row = key->rows.find(row_key); row != key->rows.end()) return result_of(row->second);
   key->wanted_rows.emplace(row_key);
-  mark_missed(*key);
+  mark_key_for_fetch(*key);
   return {RowState::kNeedsRows, {}};
 }
 
@@ -186,7 +186,7 @@ RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit
   const auto known = key->pages.find(encode_page(page));
   if (known == key->pages.end()) {
     want_page(*key, {page, page});
-    mark_missed(*key);
+    mark_key_for_fetch(*key);
     return RowState::kNeedsRows;
   }
   end = known->second.end;
@@ -197,7 +197,7 @@ RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit
   return RowState::kFound;
 }
 
-std::vector<Key*> TransactionReadCache::take_missed() {
+std::vector<Key*> TransactionReadCache::take_keys_to_fetch() {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
@@ -224,7 +224,7 @@ bool TransactionReadCache::want_first_pages() {
   for (Key* key : unread) {
     key->wanted_bytes =
         std::clamp<uint64_t>(kAllFirstPagesBytes / unread.size(), 1, std::min(kFirstPageBytes, read_ahead_from_));
-    if (reads_ahead(*key)) mark_missed(*key);
+    if (reads_ahead(*key)) mark_key_for_fetch(*key);
   }
   return !missed_.empty();
 }

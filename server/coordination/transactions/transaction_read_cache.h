@@ -82,7 +82,8 @@ class TransactionReadCache {
   RowResult get(std::string_view row_key);
   RowState page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
   size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
-  std::vector<Key*> take_missed();  // Returns the keys of which something was missed, in the order of their rows.
+  std::vector<Key*>
+  take_keys_to_fetch();  // Returns the keys of which something was missed, in the order of their rows.
   // Asks once for the first rows of each collection that has rows besides its meta row. False: nothing is left to
   // fetch.
   bool want_first_pages();
@@ -99,7 +100,7 @@ class TransactionReadCache {
 
  private:
   Key* find(std::string_view row_key);
-  void mark_missed(Key& key);
+  void mark_key_for_fetch(Key& key);
   storage::RowPage clamp_page_limits(storage::RowPage page) const;
   bool reads_ahead(const Key& key) const;
   void want_page(Key& key, WantedPage page) const;

@@ -39,8 +39,8 @@ void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, 
                std::move(done), deadline);
 }
 
-void TransactionStepSender::resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
-                                    std::function<void(bool all)> done) const {
+void TransactionStepSender::send_resolve_steps(std::string_view id, const std::vector<std::string>& keys,
+                                               std::string_view body, std::function<void(bool all)> done) const {
   const auto all = std::make_shared<WaitGroup>([done = std::move(done)](bool ok) {
     if (done) done(ok);
   });

@@ -26,8 +26,8 @@ class TransactionStepSender {
   void send(const CommandSpec& spec, std::string_view key, const TransactionStep& step, ReplyDone done = {},
             Instant deadline = kNever) const;
   // Sends the outcome of a transaction to the range of each key. `done` learns whether all of them have applied it.
-  void resolve(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
-               std::function<void(bool all)> done) const;
+  void send_resolve_steps(std::string_view id, const std::vector<std::string>& keys, std::string_view body,
+                          std::function<void(bool all)> done) const;
 
  private:
   RangeRouter* router_;

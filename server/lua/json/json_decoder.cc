@@ -13,7 +13,7 @@
 namespace cairn::server::lua {
 namespace {
 // Whether `text` begins with a number that strtod reads and JSON does not have.
-bool is_foreign_number(std::string_view text) {
+bool is_non_json_number(std::string_view text) {
   if (text.starts_with('+')) return true;
   text.remove_prefix(text.starts_with('-'));
   if (text.starts_with('0')) return text.size() > 1 && (to_lower(text[1]) == 'x' || is_digit(text[1]));
@@ -86,10 +86,10 @@ class JsonDecoder {
     if (first == '{' || first == '}' || first == '[' || first == ']' || first == ':' || first == ',') {
       ++at_;
     } else if (first == '-' || is_digit(first)) {
-      const bool allowed = settings_.decode_invalid_numbers || !is_foreign_number(text_.substr(at_));
+      const bool allowed = settings_.decode_invalid_numbers || !is_non_json_number(text_.substr(at_));
       allowed ? read_number() : fail_token("invalid number");
     } else if (!take_word("true", kBoolean) && !take_word("false", kBoolean) && !take_word("null", kNull)) {
-      const bool allowed = settings_.decode_invalid_numbers && is_foreign_number(text_.substr(at_));
+      const bool allowed = settings_.decode_invalid_numbers && is_non_json_number(text_.substr(at_));
       allowed ? read_number() : fail_token("invalid token");
     }
   }

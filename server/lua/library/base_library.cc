@@ -13,17 +13,17 @@ int unwrap_read_only_argument(lua_State* state) {
   return 0;
 }
 
-int prepare_rawset(lua_State* state) {
+int check_rawset_target_writable(lua_State* state) {
   if (lua_gettop(state) >= 3) check_writable(state, 1);
   return 0;
 }
 
-int prepare_setmetatable(lua_State* state) {
+int check_setmetatable_target_writable(lua_State* state) {
   if (lua_istable(state, 2) || lua_isnil(state, 2)) check_writable(state, 1);
   return 0;
 }
 
-int prepare_tostring(lua_State* state) {
+int charge_for_number_tostring(lua_State* state) {
   if (lua_type(state, 1) == LUA_TNUMBER) spend(kStepsPerNumber);
   return 0;
 }
@@ -38,7 +38,7 @@ int base_next(lua_State* state) {
   return 1;
 }
 
-int next_in_order(lua_State* state) {
+int ipairs_iterator(lua_State* state) {
   spend(kStepsPerCall);
   const auto index = static_cast<int>(static_cast<unsigned>(luaL_checkinteger(state, 2)) + 1);
   luaL_checktype(state, 1, LUA_TTABLE);
@@ -48,7 +48,7 @@ int next_in_order(lua_State* state) {
 }
 
 // pairs and ipairs. The upvalues are the iterator and its first key.
-int start_iteration(lua_State* state) {
+int push_pairs_iterator_triple(lua_State* state) {
   spend(kStepsPerCall);
   luaL_checktype(state, 1, LUA_TTABLE);
   lua_pushvalue(state, lua_upvalueindex(1));
@@ -73,7 +73,7 @@ int base_unpack(lua_State* state) {
   return static_cast<int>(count);
 }
 
-int return_compiled(lua_State* state, std::string_view text, const char* chunk_name) {
+int push_compiled_chunk_or_error(lua_State* state, std::string_view text, const char* chunk_name) {
   if (compile(state, text, chunk_name)) return 1;
   lua_pushnil(state);
   lua_insert(state, -2);
@@ -84,7 +84,7 @@ int base_loadstring(lua_State* state) {
   const std::string_view text = check_text(state, 1);
   const char* name = luaL_optstring(state, 2, text.data());
   spend_on_copy(lua_objlen(state, 2));
-  return return_compiled(state, text, name);
+  return push_compiled_chunk_or_error(state, text, name);
 }
 
 // All pieces are read first, because no code of the script may run while the collector is stopped. Lua's `load` returns
@@ -118,7 +118,7 @@ int base_load(lua_State* state) {
   lua_pushcfunction(state, read_pieces);
   lua_pushvalue(state, 1);
   lua_call(state, 2, 2);
-  if (lua_toboolean(state, -2)) return return_compiled(state, text_at(state, -1), name);
+  if (lua_toboolean(state, -2)) return push_compiled_chunk_or_error(state, text_at(state, -1), name);
   lua_pushnil(state);
   lua_insert(state, -2);
   return 2;
@@ -155,11 +155,11 @@ void push_base_library(lua_State* state) {
                             {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
                             {.name = "rawequal"},
                             {.name = "rawget", .prepare = unwrap_read_only_argument},
-                            {.name = "rawset", .prepare = prepare_rawset},
+                            {.name = "rawset", .prepare = check_rawset_target_writable},
                             {.name = "select"},
-                            {.name = "setmetatable", .steps = 25, .prepare = prepare_setmetatable},
+                            {.name = "setmetatable", .steps = 25, .prepare = check_setmetatable_target_writable},
                             {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
-                            {.name = "tostring", .steps = 40, .prepare = prepare_tostring},
+                            {.name = "tostring", .steps = 40, .prepare = charge_for_number_tostring},
                             {.name = "type", .steps = 5}});
   set_functions(state, {{"collectgarbage", base_collectgarbage},
                         {"loadstring", base_loadstring},
@@ -173,11 +173,11 @@ void push_base_library(lua_State* state) {
   lua_setfield(state, -2, "load");
   lua_pushcfunction(state, base_next);
   lua_pushnil(state);
-  lua_pushcclosure(state, start_iteration, 2);
+  lua_pushcclosure(state, push_pairs_iterator_triple, 2);
   lua_setfield(state, -2, "pairs");
-  lua_pushcfunction(state, next_in_order);
+  lua_pushcfunction(state, ipairs_iterator);
   lua_pushinteger(state, 0);
-  lua_pushcclosure(state, start_iteration, 2);
+  lua_pushcclosure(state, push_pairs_iterator_triple, 2);
   lua_setfield(state, -2, "ipairs");
 }
 

@@ -8,7 +8,7 @@
 namespace cairn::server::lua {
 namespace {
 // Adding this constant rounds to the nearest integer and leaves that in the low bits of the double.
-uint32_t check_bits(lua_State* state, int argument) {
+uint32_t argument_as_uint32(lua_State* state, int argument) {
   spend(kStepsPerElement);
   return static_cast<uint32_t>(std::bit_cast<uint64_t>(luaL_checknumber(state, argument) + 0x1.8p52));
 }
@@ -20,15 +20,15 @@ int return_bits(lua_State* state, uint32_t bits) {
 
 template <class Operation>
 int fold_bits(lua_State* state) {
-  uint32_t bits = check_bits(state, 1);
-  for (int i = lua_gettop(state); i > 1; --i) bits = Operation()(bits, check_bits(state, i));
+  uint32_t bits = argument_as_uint32(state, 1);
+  for (int i = lua_gettop(state); i > 1; --i) bits = Operation()(bits, argument_as_uint32(state, i));
   return return_bits(state, bits);
 }
 
 template <auto kShift>
 int shift_bits(lua_State* state) {
-  const uint32_t bits = check_bits(state, 1);
-  return return_bits(state, kShift(bits, static_cast<int>(check_bits(state, 2) & 31)));
+  const uint32_t bits = argument_as_uint32(state, 1);
+  return return_bits(state, kShift(bits, static_cast<int>(argument_as_uint32(state, 2) & 31)));
 }
 uint32_t shifted_left(uint32_t bits, int by) { return bits << by; }
 uint32_t shifted_right(uint32_t bits, int by) { return bits >> by; }
@@ -36,14 +36,14 @@ uint32_t shifted_with_sign(uint32_t bits, int by) { return static_cast<uint32_t>
 uint32_t rotated_left(uint32_t bits, int by) { return std::rotl(bits, by); }
 uint32_t rotated_right(uint32_t bits, int by) { return std::rotr(bits, by); }
 
-int bit_tobit(lua_State* state) { return return_bits(state, check_bits(state, 1)); }
-int bit_bnot(lua_State* state) { return return_bits(state, ~check_bits(state, 1)); }
-int bit_bswap(lua_State* state) { return return_bits(state, std::byteswap(check_bits(state, 1))); }
+int bit_tobit(lua_State* state) { return return_bits(state, argument_as_uint32(state, 1)); }
+int bit_bnot(lua_State* state) { return return_bits(state, ~argument_as_uint32(state, 1)); }
+int bit_bswap(lua_State* state) { return return_bits(state, std::byteswap(argument_as_uint32(state, 1))); }
 
 // A negative width asks for capitals.
 int bit_tohex(lua_State* state) {
-  uint32_t bits = check_bits(state, 1);
-  const int64_t width = lua_isnone(state, 2) ? 8 : static_cast<int32_t>(check_bits(state, 2));
+  uint32_t bits = argument_as_uint32(state, 1);
+  const int64_t width = lua_isnone(state, 2) ? 8 : static_cast<int32_t>(argument_as_uint32(state, 2));
   const char* digits = width < 0 ? "0123456789ABCDEF" : "0123456789abcdef";
   std::string hex(static_cast<size_t>(std::min<int64_t>(std::abs(width), 8)), '0');
   for (size_t i = hex.size(); i-- > 0; bits >>= 4) hex[i] = digits[bits & 15];

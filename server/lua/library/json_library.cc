@@ -54,13 +54,13 @@ void update_and_push_boolean_setting(lua_State* state, int& setting, bool may_be
 }
 
 template <int JsonSettings::*kSetting, int kHigh>
-int number_setting(lua_State* state) {
+int get_or_set_integer_setting(lua_State* state) {
   update_and_push_integer_setting(state, 1, settings_to_change(state, 1).*kSetting, 1, kHigh);
   return 1;
 }
 
 template <int JsonSettings::*kSetting, bool kMayBeNull = false>
-int switch_setting(lua_State* state) {
+int get_or_set_boolean_setting(lua_State* state) {
   update_and_push_boolean_setting(state, settings_to_change(state, 1).*kSetting, kMayBeNull);
   return 1;
 }
@@ -79,13 +79,13 @@ int json_new(lua_State* state);
 void make_json_library(lua_State* state) {
   constexpr luaL_Reg kFunctions[] = {
       {"decode", json_decode},
-      {"decode_invalid_numbers", switch_setting<&JsonSettings::decode_invalid_numbers>},
-      {"decode_max_depth", number_setting<&JsonSettings::decode_depth_max, INT_MAX>},
+      {"decode_invalid_numbers", get_or_set_boolean_setting<&JsonSettings::decode_invalid_numbers>},
+      {"decode_max_depth", get_or_set_integer_setting<&JsonSettings::decode_depth_max, INT_MAX>},
       {"encode", json_encode},
-      {"encode_invalid_numbers", switch_setting<&JsonSettings::encode_invalid_numbers, true>},
-      {"encode_keep_buffer", switch_setting<&JsonSettings::keep_buffer>},
-      {"encode_max_depth", number_setting<&JsonSettings::encode_depth_max, INT_MAX>},
-      {"encode_number_precision", number_setting<&JsonSettings::precision, 14>},
+      {"encode_invalid_numbers", get_or_set_boolean_setting<&JsonSettings::encode_invalid_numbers, true>},
+      {"encode_keep_buffer", get_or_set_boolean_setting<&JsonSettings::keep_buffer>},
+      {"encode_max_depth", get_or_set_integer_setting<&JsonSettings::encode_depth_max, INT_MAX>},
+      {"encode_number_precision", get_or_set_integer_setting<&JsonSettings::precision, 14>},
       {"encode_sparse_array", sparse_array_settings},
       {"new", json_new}};
   lua_newtable(state);

@@ -28,7 +28,7 @@ void add_pattern_functions(lua_State* state);
 void add_register_function(lua_State* state);
 
 // Makes {err, source, line} of any error, while the stack still shows where it was raised.
-int describe_error(lua_State* state);
+int build_error_table_with_location(lua_State* state);
 // Raises {err = "ERR message"}, as the functions of `redis` do.
 [[noreturn]] void raise_redis_error(lua_State* state, std::string_view message);
 

@@ -9,7 +9,7 @@ namespace {
 // The generator is POSIX's lrand48, so that a seed gives the numbers that it gives in Redis.
 uint64_t rand48_state(uint32_t seed) { return uint64_t{seed} << 16 | 0x330E; }
 
-double next_fraction() {
+double next_random_fraction() {
   uint64_t value = run_state.random ? *run_state.random : rand48_state(static_cast<uint32_t>(meter.host->random()));
   value = (value * 0x5DEECE66D + 0xB) & ((uint64_t{1} << 48) - 1);
   run_state.random = value;
@@ -18,7 +18,7 @@ double next_fraction() {
 
 int math_random(lua_State* state) {
   spend(2 * kStepsPerCall);
-  const double fraction = next_fraction();
+  const double fraction = next_random_fraction();
   const int arguments = lua_gettop(state);
   if (arguments > 2) raise_text(state, "wrong number of arguments");
   if (arguments == 0) {
@@ -39,7 +39,7 @@ int math_randomseed(lua_State* state) {
 }
 
 // Charges for fmod, which loops once for each bit by which the exponents of its arguments differ.
-int prepare_fmod(lua_State* state) {
+int charge_for_fmod(lua_State* state) {
   int dividend = 0, divisor = 0;
   std::frexp(lua_tonumber(state, 1), &dividend);
   std::frexp(lua_tonumber(state, 2), &divisor);
@@ -58,7 +58,7 @@ void push_math_library(lua_State* state) {
     wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
   }
   for (const char* name : {"fmod", "mod"}) {
-    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = prepare_fmod}});
+    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = charge_for_fmod}});
   }
   set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}});
   lua_pushnumber(state, std::numbers::pi);

@@ -10,7 +10,7 @@ namespace {
 constexpr int kBacktrackingDepthMax = 1000;
 
 // Whether `c` matches the escape "%" + `name`, such as %d.
-bool escape_has(char name, char c) {
+bool escape_class_matches(char name, char c) {
   bool has = false;
   switch (to_lower(name)) {
     case 'a': has = is_letter(c); break;
@@ -29,13 +29,13 @@ bool escape_has(char name, char c) {
 }
 
 // Whether `c` is in a character set. `set` is the text between the brackets.
-bool set_has(std::string_view set, char c) {
+bool bracket_set_matches(std::string_view set, char c) {
   const bool negated = set[0] == '^';
   const auto code = [](char byte) { return static_cast<unsigned char>(byte); };
   for (size_t i = negated; i < set.size(); ++i) {
     bool has = set[i] == c;
     if (set[i] == '%') {
-      has = escape_has(++i < set.size() ? set[i] : ']', c);
+      has = escape_class_matches(++i < set.size() ? set[i] : ']', c);
     } else if (i + 2 < set.size() && set[i + 1] == '-') {
       has = code(set[i]) <= code(c) && code(c) <= code(set[i + 2]);
       i += 2;
@@ -86,7 +86,7 @@ size_t Matcher::match(size_t at, size_t item) {
       at = skip_balanced(at, item + 2);
       item += 4;
     } else if (first == '%' && is_digit(second)) {
-      at = skip_captured(at, second);
+      at = match_back_reference(at, second);
       item += 2;
     } else if (first == '%' && second == 'f') {
       item += 2;
@@ -103,7 +103,8 @@ size_t Matcher::match(size_t at, size_t item) {
       const bool matches = matches_one(at, item, end);
       if (repetition == '+') return matches ? match_longest(at + 1, item, end) : kNoMatch;
       if (repetition == '?') {
-        if (const size_t with = matches ? match_deeper(at + 1, end + 1) : kNoMatch; with != kNoMatch) return with;
+        if (const size_t with = matches ? match_with_depth_limit(at + 1, end + 1) : kNoMatch; with != kNoMatch)
+          return with;
         item = end + 1;
       } else {
         at = matches ? at + 1 : kNoMatch;
@@ -114,7 +115,7 @@ size_t Matcher::match(size_t at, size_t item) {
   return at;
 }
 
-size_t Matcher::match_deeper(size_t at, size_t item) {
+size_t Matcher::match_with_depth_limit(size_t at, size_t item) {
   if (++depth_ > kBacktrackingDepthMax) fail("pattern too complex");
   const size_t end = match(at, item);
   --depth_;
@@ -125,7 +126,7 @@ size_t Matcher::open_capture(size_t at, size_t item) {
   if (count_ == captures_.size()) fail("too many captures");
   const bool position = pattern_at(item) == ')';
   captures_[count_++] = {at, position ? kPosition : kOpen};
-  const size_t end = match_deeper(at, item + position);
+  const size_t end = match_with_depth_limit(at, item + position);
   if (end == kNoMatch) --count_;
   return end;
 }
@@ -134,7 +135,7 @@ size_t Matcher::close_capture(size_t at, size_t item) {
   for (size_t i = count_; i-- > 0;) {
     if (captures_[i].length != kOpen) continue;
     captures_[i].length = at - captures_[i].start;
-    const size_t end = match_deeper(at, item);
+    const size_t end = match_with_depth_limit(at, item);
     if (end == kNoMatch) captures_[i].length = kOpen;
     return end;
   }
@@ -145,14 +146,14 @@ size_t Matcher::match_longest(size_t at, size_t item, size_t item_end) {
   size_t stop = at;
   while (matches_one(stop, item, item_end)) ++stop;
   for (;; --stop) {
-    const size_t end = match_deeper(stop, item_end + 1);
+    const size_t end = match_with_depth_limit(stop, item_end + 1);
     if (end != kNoMatch || stop == at) return end;
   }
 }
 
 size_t Matcher::match_shortest(size_t at, size_t item, size_t item_end) {
   for (;; ++at) {
-    const size_t end = match_deeper(at, item_end + 1);
+    const size_t end = match_with_depth_limit(at, item_end + 1);
     if (end != kNoMatch || !matches_one(at, item, item_end)) return end;
   }
 }
@@ -172,7 +173,7 @@ size_t Matcher::skip_balanced(size_t at, size_t item) {
   return kNoMatch;
 }
 
-size_t Matcher::skip_captured(size_t at, char digit) {
+size_t Matcher::match_back_reference(size_t at, char digit) {
   const auto number = static_cast<size_t>(digit - '1');
   if (number >= count_ || captures_[number].length == kOpen) fail("invalid capture index");
   const auto [start, length] = captures_[number];
@@ -201,8 +202,8 @@ bool Matcher::class_has(char c, size_t item, size_t item_end) const {
   spend(item_end - item);
   switch (pattern_[item]) {
     case '.': return true;
-    case '%': return escape_has(pattern_[item + 1], c);
-    case '[': return set_has(pattern_.substr(item + 1, item_end - item - 2), c);
+    case '%': return escape_class_matches(pattern_[item + 1], c);
+    case '[': return bracket_set_matches(pattern_.substr(item + 1, item_end - item - 2), c);
     default: return pattern_[item] == c;
   }
 }

@@ -37,14 +37,14 @@ class Matcher {
 
   // `at` is a place in the subject, `item` one in the pattern. They return the end of the match, or kNoMatch.
   size_t match(size_t at, size_t item);
-  size_t match_deeper(size_t at, size_t item);
+  size_t match_with_depth_limit(size_t at, size_t item);
   size_t open_capture(size_t at, size_t item);
   size_t close_capture(size_t at, size_t item);
   size_t match_longest(size_t at, size_t item, size_t item_end);
   size_t match_shortest(size_t at, size_t item, size_t item_end);
   // Each of these matches one pattern item, and returns where that match ends in the subject.
   size_t skip_balanced(size_t at, size_t item);
-  size_t skip_captured(size_t at, char digit);
+  size_t match_back_reference(size_t at, char digit);
 
   char pattern_at(size_t item) const { return item < pattern_.size() ? pattern_[item] : '\0'; }
   size_t end_of_class(size_t item);

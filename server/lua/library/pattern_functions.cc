@@ -37,7 +37,7 @@ int push_range(lua_State* state, size_t start, size_t end) {
   return 2;
 }
 
-int search_subject(lua_State* state, bool with_range) {
+int find_or_match_pattern(lua_State* state, bool with_range) {
   const std::string_view subject = check_text(state, 1), wanted = check_text(state, 2);
   const auto length = static_cast<lua_Integer>(subject.size());
   const lua_Integer position = luaL_optinteger(state, 3, 1);
@@ -60,11 +60,11 @@ int search_subject(lua_State* state, bool with_range) {
   return 1;
 }
 
-int string_find(lua_State* state) { return search_subject(state, true); }
-int string_match(lua_State* state) { return search_subject(state, false); }
+int string_find(lua_State* state) { return find_or_match_pattern(state, true); }
+int string_match(lua_State* state) { return find_or_match_pattern(state, false); }
 
 // The upvalues are the subject, the pattern and where to continue.
-int next_match(lua_State* state) {
+int gmatch_iterator(lua_State* state) {
   const std::string_view subject = text_at(state, lua_upvalueindex(1));
   Matcher matcher(state, subject, as_pattern(text_at(state, lua_upvalueindex(2))));
   for (auto start = static_cast<size_t>(lua_tointeger(state, lua_upvalueindex(3))); start <= subject.size(); ++start) {
@@ -83,7 +83,7 @@ int string_gmatch(lua_State* state) {
   check_text(state, 2);
   lua_settop(state, 2);
   lua_pushinteger(state, 0);
-  lua_pushcclosure(state, next_match, 3);
+  lua_pushcclosure(state, gmatch_iterator, 3);
   return 1;
 }
 

@@ -16,7 +16,7 @@ void charge_for_error_unwinding(lua_State* failed) {
 }
 
 // An error handler. Its upvalue, if it has one, is the handler of the script.
-int before_unwinding(lua_State* state) {
+int metered_error_handler(lua_State* state) {
   charge_for_error_unwinding(state);
   if (lua_isnone(state, lua_upvalueindex(1))) return 1;
   lua_pushvalue(state, lua_upvalueindex(1));
@@ -52,7 +52,7 @@ int base_pcall(lua_State* state) {
 int base_xpcall(lua_State* state) {
   luaL_checkany(state, 2);
   lua_settop(state, 2);
-  lua_pushcclosure(state, before_unwinding, 1);
+  lua_pushcclosure(state, metered_error_handler, 1);
   lua_insert(state, 1);
   call_protected(state);
   return lua_gettop(state);
@@ -79,9 +79,9 @@ bool resume_with(lua_State* state, lua_State* coroutine, int first) {
   if (!lua_checkstack(coroutine, arguments)) raise_text(state, "too many arguments to resume");
   lua_xmove(state, coroutine, arguments);
   lua_setlevel(state, coroutine);
-  count_instructions_of(coroutine);
+  install_instruction_count_hook(coroutine);
   const int status = lua_resume(coroutine, arguments);
-  count_instructions_of(state);
+  install_instruction_count_hook(state);
   if (status < 0) lua_pop(coroutine, 1);  // After a C++ exception, the top slot is a leftover and no error value.
   propagate_halt(status);
   const bool succeeded = status == 0 || status == LUA_YIELD;
@@ -127,7 +127,7 @@ int coroutine_wrap(lua_State* state) {
 }  // namespace
 
 void add_protected_calls(lua_State* state) {
-  lua_pushcfunction(state, before_unwinding);
+  lua_pushcfunction(state, metered_error_handler);
   pop_to_slot(state, kUnwindingHandlerSlot);
   set_functions(state, {{"pcall", base_pcall}, {"xpcall", base_xpcall}});
 }
@@ -138,7 +138,7 @@ void push_coroutine_library(lua_State* state) {
   set_functions(state, {{"create", coroutine_create}, {"resume", coroutine_resume}, {"wrap", coroutine_wrap}});
 }
 
-int describe_error(lua_State* state) {
+int build_error_table_with_location(lua_State* state) {
   lua_settop(state, 1);
   lua_createtable(state, 0, 3);
   if (!lua_istable(state, 1)) {

@@ -41,7 +41,7 @@ std::string_view read_command(lua_State* state, std::vector<std::string_view>& a
 }
 
 // Runs the command and pushes its reply. Returns false if that is an error.
-bool call_host(lua_State* state) {
+bool run_command_and_push_reply(lua_State* state) {
   auto& [argv, reply] = command_buffers;
   if (const std::string_view error = read_command(state, argv); !error.empty()) {
     push_redis_error(state, error);
@@ -58,12 +58,12 @@ bool call_host(lua_State* state) {
 }
 
 int redis_call(lua_State* state) {
-  if (!call_host(state)) raise_top(state);
+  if (!run_command_and_push_reply(state)) raise_top(state);
   return 1;
 }
 
 int redis_pcall(lua_State* state) {
-  call_host(state);
+  run_command_and_push_reply(state);
   return 1;
 }
 
@@ -87,7 +87,7 @@ int redis_sha1hex(lua_State* state) {
 }
 
 // Returns false after pushing an error, which the caller returns to the script instead of raising it.
-bool has_one_string(lua_State* state) {
+bool expect_single_string_argument(lua_State* state) {
   spend(kStepsPerCall);
   if (lua_gettop(state) == 1 && lua_type(state, 1) == LUA_TSTRING) return true;
   push_redis_error(state, "wrong number or type of arguments");
@@ -95,14 +95,14 @@ bool has_one_string(lua_State* state) {
 }
 
 int redis_error_reply(lua_State* state) {
-  if (!has_one_string(state)) return 1;
+  if (!expect_single_string_argument(state)) return 1;
   const std::string_view line = text_at(state, 1);
   push_error_table(state, line.substr(line.starts_with('-')));
   return 1;
 }
 
 int redis_status_reply(lua_State* state) {
-  if (!has_one_string(state)) return 1;
+  if (!expect_single_string_argument(state)) return 1;
   lua_createtable(state, 0, 1);
   lua_pushvalue(state, 1);
   lua_setfield(state, -2, "ok");

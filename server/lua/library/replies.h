@@ -15,7 +15,7 @@ void push_error_table(lua_State* state, std::string_view line);
 
 // Pops a script's result and writes it. No code of the script runs meanwhile.
 void write_result(lua_State* state, RespWriter& out);
-// Writes the error that a run ended with: the table of describe_error(), at the top.
+// Writes the error that a run ended with: the table of build_error_table_with_location(), at the top.
 void write_failure(lua_State* state, std::string_view script_name, RespWriter& out);
 
 }  // namespace cairn::server::lua

@@ -17,7 +17,7 @@ int string_rep(lua_State* state) {
 }
 
 // '%99.99f' of a large number takes microseconds.
-int prepare_format(lua_State* state) {
+int charge_for_formatting_large_numbers(lua_State* state) {
   for (int i = 2; i <= lua_gettop(state); ++i) {
     if (lua_type(state, i) == LUA_TNUMBER && truncated(lua_tonumber(state, i)) == INT64_MIN) spend(3000);
   }
@@ -27,17 +27,19 @@ int prepare_format(lua_State* state) {
 
 void push_string_library(lua_State* state) {
   lua_newtable(state);
-  wrap_stock_lua_functions(
-      state, LUA_STRLIBNAME,
-      {{.name = "byte", .steps = 5},
-       {.name = "char", .steps = 10, .steps_per_argument = 4},
-       {.name = "dump", .steps = 1000},
-       {.name = "format", .steps_per_byte = 1, .steps_per_argument = kStepsPerNumber, .prepare = prepare_format},
-       {.name = "len"},
-       {.name = "lower", .steps = 10, .steps_per_byte = 1},
-       {.name = "reverse", .steps = 10, .steps_per_byte = 1},
-       {.name = "sub", .steps = 15},
-       {.name = "upper", .steps = 10, .steps_per_byte = 1}});
+  wrap_stock_lua_functions(state, LUA_STRLIBNAME,
+                           {{.name = "byte", .steps = 5},
+                            {.name = "char", .steps = 10, .steps_per_argument = 4},
+                            {.name = "dump", .steps = 1000},
+                            {.name = "format",
+                             .steps_per_byte = 1,
+                             .steps_per_argument = kStepsPerNumber,
+                             .prepare = charge_for_formatting_large_numbers},
+                            {.name = "len"},
+                            {.name = "lower", .steps = 10, .steps_per_byte = 1},
+                            {.name = "reverse", .steps = 10, .steps_per_byte = 1},
+                            {.name = "sub", .steps = 15},
+                            {.name = "upper", .steps = 10, .steps_per_byte = 1}});
   set_functions(state, {{"rep", string_rep}});
   add_pattern_functions(state);
 }

@@ -85,7 +85,7 @@ int compare_for_sort(lua_State* state) {
 }
 
 // Lua's quicksort can be led to take quadratic time. With a function to call, it can be stopped at each comparison.
-int prepare_sort(lua_State* state) {
+int charge_sort_and_default_comparator(lua_State* state) {
   const auto length = static_cast<uint64_t>(std::clamp<int64_t>(checked_length(state), 0, 1 << 22));
   spend(2 * kStepsPerElement * length * std::bit_width(length));
   if (!lua_isnoneornil(state, 2)) return 0;
@@ -94,7 +94,7 @@ int prepare_sort(lua_State* state) {
   return 0;
 }
 
-int call_visitor(lua_State* state) {
+int call_foreach_callback(lua_State* state) {
   spend(4 * kStepsPerCall);
   lua_pushvalue(state, lua_upvalueindex(1));
   lua_insert(state, 1);
@@ -102,11 +102,11 @@ int call_visitor(lua_State* state) {
   return 1;
 }
 
-int prepare_foreach(lua_State* state) {
+int meter_foreach_callback(lua_State* state) {
   unwrap_read_only_table(state, 1);
   if (!lua_isfunction(state, 2)) return 0;
   lua_settop(state, 2);
-  lua_pushcclosure(state, call_visitor, 1);
+  lua_pushcclosure(state, call_foreach_callback, 1);
   return 0;
 }
 }  // namespace
@@ -114,11 +114,11 @@ int prepare_foreach(lua_State* state) {
 void push_table_library(lua_State* state) {
   lua_newtable(state);
   wrap_stock_lua_functions(state, LUA_TABLIBNAME,
-                           {{.name = "foreach", .prepare = prepare_foreach},
-                            {.name = "foreachi", .prepare = prepare_foreach},
+                           {{.name = "foreach", .prepare = meter_foreach_callback},
+                            {.name = "foreachi", .prepare = meter_foreach_callback},
                             {.name = "getn"},
                             {.name = "setn"},
-                            {.name = "sort", .prepare = prepare_sort}});
+                            {.name = "sort", .prepare = charge_sort_and_default_comparator}});
   set_functions(state,
                 {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
 }

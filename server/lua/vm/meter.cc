@@ -16,7 +16,7 @@ constexpr size_t kCollectionGapBytesMin = 1u << 20;
 constexpr size_t kGrantBytes = 1U << 20;
 constexpr size_t kStringBytesPerHook = 2u << 20;
 
-void on_hook(lua_State* state, lua_Debug*) {
+void on_instruction_count_hook(lua_State* state, lua_Debug*) {
   meter.steps_pending += static_cast<uint64_t>(lua_gethookcount(state));
   report_steps();
   if (meter.used_bytes < meter.collect_at_bytes) return;
@@ -31,7 +31,8 @@ void on_hook(lua_State* state, lua_Debug*) {
 void shorten_hook_interval_for_block(size_t bytes) {
   if (bytes * static_cast<size_t>(meter.instructions_per_hook) <= kStringBytesPerHook) return;
   const int instructions = std::max(static_cast<int>(kStringBytesPerHook / bytes), 4);
-  if (std::exchange(meter.instructions_per_hook, instructions) != instructions) count_instructions_of(meter.running);
+  if (std::exchange(meter.instructions_per_hook, instructions) != instructions)
+    install_instruction_count_hook(meter.running);
 }
 
 void reserve_memory_or_halt(size_t growth_bytes, size_t new_bytes) {
@@ -59,14 +60,14 @@ void start_meter(Host& host, lua_State* state) {
            .limit_bytes = meter.used_bytes + kMemoryBytesMax,
            .collect_at_bytes = meter.used_bytes + kMemoryBytesMax / 2,
            .granted_bytes = meter.used_bytes + kGrantBytes};
-  count_instructions_of(state);
+  install_instruction_count_hook(state);
 }
 
 void stop_meter() { meter.host = nullptr; }
 
-void count_instructions_of(lua_State* state) {
+void install_instruction_count_hook(lua_State* state) {
   meter.running = state;
-  lua_sethook(state, on_hook, LUA_MASKCOUNT, meter.instructions_per_hook);
+  lua_sethook(state, on_instruction_count_hook, LUA_MASKCOUNT, meter.instructions_per_hook);
 }
 
 void collect_garbage(lua_State* state) {

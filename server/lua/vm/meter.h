@@ -39,7 +39,7 @@ inline constexpr size_t kCopiedBytesPerStep = 8;
 void start_meter(Host& host, lua_State* state);
 void stop_meter();
 // Starts counting the instructions of the Lua coroutine that runs from now on. Its count starts anew.
-void count_instructions_of(lua_State* state);
+void install_instruction_count_hook(lua_State* state);
 void collect_garbage(lua_State* state);
 
 [[noreturn]] void halt(Halt reason);

@@ -14,7 +14,7 @@ int raise_unknown_global(lua_State* state) {
 }
 
 // Pushes the contents of the read-only table at `index`. For any other value it pushes nothing and returns false.
-bool push_contents(lua_State* state, int index) {
+bool push_backing_table(lua_State* state, int index) {
   if (!lua_istable(state, index) || !lua_getmetatable(state, index)) return false;
   lua_pop(state, 1);
   push_slot(state, kContentsSlot);
@@ -33,10 +33,10 @@ void make_read_only(lua_State* state) {
   set_functions(state, {{"__newindex", refuse_assignment}});
   lua_setmetatable(state, -2);
   lua_insert(state, -2);
-  set_contents(state, lua_gettop(state) - 1);
+  set_backing_table(state, lua_gettop(state) - 1);
 }
 
-void set_contents(lua_State* state, int index) {
+void set_backing_table(lua_State* state, int index) {
   push_slot(state, kContentsSlot);
   lua_pushvalue(state, index);
   lua_pushvalue(state, -3);
@@ -58,13 +58,13 @@ void refuse_unknown_names(lua_State* state) {
 }
 
 bool is_read_only(lua_State* state, int index) {
-  if (!push_contents(state, index)) return false;
+  if (!push_backing_table(state, index)) return false;
   lua_pop(state, 1);
   return true;
 }
 
 void unwrap_read_only_table(lua_State* state, int index) {
-  if (push_contents(state, index)) lua_replace(state, index);
+  if (push_backing_table(state, index)) lua_replace(state, index);
 }
 
 void check_writable(lua_State* state, int index) {

@@ -12,7 +12,7 @@ namespace cairn::server::lua {
 // Replaces the table at the top by a read-only one.
 void make_read_only(lua_State* state);
 // Pops a table, which the read-only table at `index` shows from now on. `index` does not count from the top.
-void set_contents(lua_State* state, int index);
+void set_backing_table(lua_State* state, int index);
 // Makes it an error to read a name that the table at the top does not have.
 void refuse_unknown_names(lua_State* state);
 

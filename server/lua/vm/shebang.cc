@@ -17,7 +17,7 @@ constexpr std::array<std::string_view, 5> kFlagNames = {"no-writes", "allow-oom"
 constexpr size_t kShebangBytesMax = 64u << 10;
 
 // Consumes one character or one backslash escape inside a quoted word.
-char take_quoted(std::string_view& line, char quote) {
+char take_quoted_character(std::string_view& line, char quote) {
   char c = line[0];
   size_t length = 1;
   if (c == '\\' && line.size() > 1 && (quote == '"' || line[1] == quote)) {
@@ -46,7 +46,7 @@ std::vector<std::string> shebang_words(std::string_view line) {
     if (line.empty() || is_space(line[0])) continue;
     const char quote = line[0];
     line.remove_prefix(1);
-    while (!line.empty() && line[0] != quote) word += take_quoted(line, quote);
+    while (!line.empty() && line[0] != quote) word += take_quoted_character(line, quote);
     if (line.empty() || (line.size() > 1 && !is_space(line[1]))) return {};
     line.remove_prefix(1);
   }

@@ -73,11 +73,11 @@ class TlsLayer {
 
   void advance_handshake(Executor* worker, Shaken done) {
     if (worker == nullptr) {
-      tls_->shake();
+      tls_->continue_tls_handshake();
       return exchange_handshake_bytes(worker, std::move(done));
     }
     worker->post([this, worker, home = get_executor(), done = std::move(done)]() mutable {
-      tls_->shake();
+      tls_->continue_tls_handshake();
       boost::asio::post(home, [this, worker, done = std::move(done)]() mutable {
         exchange_handshake_bytes(worker, std::move(done));
       });

@@ -45,7 +45,7 @@ void DataPlane::tick(Instant now) {
   // Flush buffered records, so that their wait is not mistaken for a stalled disk.
   if (!storage().log_moves()) log().flush();
   range_store_.tick(now);
-  driver_.touch_those_with_orders();
+  driver_.schedule_replicas_with_pending_changes();
   routing_.tick();
   reports_.tick();
   admission_.resume();
@@ -61,14 +61,14 @@ void DataPlane::stop() {
   reports_.stop();
   if (storage().has_log()) log().flush();
   loop_.stop();
-  range_router().fail_own_calls();
+  range_router().fail_pending_callbacks();
 }
 
 void DataPlane::directory_changed() {
   routing_.directory_changed();
   coordination_.directory_changed();
   range_store_.directory_changed();
-  driver_.touch_those_with_orders();
+  driver_.schedule_replicas_with_pending_changes();
 }
 
 // ---- replicas ----

@@ -26,7 +26,9 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   // The node calls these after it has changed its state.
   void options_changed() { range_store_.options_changed(); }
   void directory_changed();
-  void liveness_changed(NodeId peer, bool met);  // `met`: the peer was out of reach, or it has restarted
+  void liveness_changed(
+      NodeId peer,
+      bool reconnected_or_restarted);  // `reconnected_or_restarted`: the peer was out of reach, or it has restarted
   void peer_lost(NodeId peer) { notify_peer_loss({peer, PeerLoss::Cause::kUnreachable}); }
 
   CommandRouter& router() { return coordination_.router(); }  // The commands of this node's connections go here.

@@ -10,7 +10,7 @@ namespace cairn::server {
 
 namespace {
 // The frames of commands, of their answers and of Pub/Sub. Only these may come through a relay.
-bool is_about_commands(std::string_view frame) {
+bool is_command_or_pubsub_frame(std::string_view frame) {
   constexpr FrameKind kKinds[] = {FrameKind::kForward,      FrameKind::kForwardWrite, FrameKind::kForwardReply,
                                   FrameKind::kForwardPiece, FrameKind::kWithdraw,     FrameKind::kKnownLog,
                                   FrameKind::kUnderstands,  FrameKind::kNotices,      FrameKind::kCommandBundle,
@@ -22,7 +22,7 @@ bool is_about_commands(std::string_view frame) {
 void DataPlane::on_frame(const PeerIdentity& from, Channel /*channel*/, SharedBytes frame) {
   if (loop_.stopped() || !storage().has_log() || node_.given_up(from.node)) return;
   loop_.check_for_clock_jump();
-  if (is_about_commands(frame.view())) routing_.relay().came_directly(from.node);
+  if (is_command_or_pubsub_frame(frame.view())) routing_.relay().came_directly(from.node);
   dispatch_frame(from, std::move(frame));
 }
 
@@ -62,7 +62,8 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
       if (const auto sent = UnderstandsFrame::decode(bytes)) routing_.relay().heard_features(from, sent->features);
       return;
     case FrameKind::kRelay:
-      if (auto arrived = routing_.relay().on_relay(from, frame); arrived && is_about_commands(arrived->inner.view()))
+      if (auto arrived = routing_.relay().unwrap_or_forward_frame(from, frame);
+          arrived && is_command_or_pubsub_frame(arrived->inner.view()))
         dispatch_frame(arrived->origin, std::move(arrived->inner));
       return;
     case FrameKind::kRelayLost:
@@ -121,7 +122,7 @@ void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame)
     append->entries.clear();  // The empty append still tells the replica who leads.
   }
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]]
-    traced.received(consensus->range, from.node, *message);
+    traced.record_incoming_message(consensus->range, from.node, *message);
   replica->receive(from.node, std::move(*message));
 }
 
@@ -172,11 +173,12 @@ void DataPlane::on_call(std::string request, Transport::CallDone done) {
   host_.on_call(std::move(request), std::move(done));
 }
 
-void DataPlane::liveness_changed(NodeId peer, bool met) {
-  routing_.liveness_changed(peer, met);
-  coordination_.liveness_changed(peer, met);
-  if (met && node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
-  range_store_.liveness_changed(peer, met);
+void DataPlane::liveness_changed(NodeId peer, bool reconnected_or_restarted) {
+  routing_.liveness_changed(peer, reconnected_or_restarted);
+  coordination_.liveness_changed(peer, reconnected_or_restarted);
+  if (reconnected_or_restarted && node_.draining)
+    sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
+  range_store_.liveness_changed(peer, reconnected_or_restarted);
 }
 
 // Uses the heartbeat state instead of the directory, because a joining node reaches its peers before it has their

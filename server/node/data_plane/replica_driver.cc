@@ -48,7 +48,7 @@ void ReplicaDriver::end_turns() {
     Replica* replica = store_.ranges().find(range);
     if (replica == nullptr) continue;
     replica->set_touched(false);
-    if (!node_.directory.with_orders().empty()) drive_pending_range_change(*replica);
+    if (!node_.directory.with_orders().empty()) advance_and_report_range_change(*replica);
     // Group commit: while a log write is in progress, new writes are collected to share one entry, message and sync.
     const bool gather = store_.storage().log().writing();
     replica->end_turn(gather);
@@ -111,14 +111,14 @@ void ReplicaDriver::publish_feed(RangeId range, bool tends) {
   coordination_.index_maintenance().wake_feed(range, tends);
 }
 
-void ReplicaDriver::touch_those_with_orders() {
+void ReplicaDriver::schedule_replicas_with_pending_changes() {
   for (const RangeId range : node_.directory.with_orders()) {
     if (Replica* replica = store_.ranges().find(range)) touch(*replica);
   }
 }
 
 // Passes the range's pending move, split or merge to the replica, and reports its completion to the system range.
-void ReplicaDriver::drive_pending_range_change(Replica& replica) {
+void ReplicaDriver::advance_and_report_range_change(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
   if (replica.convergent() && !store_.ranges().is_listed_in_descriptor(replica, row)) return;

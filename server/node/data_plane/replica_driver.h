@@ -31,7 +31,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   void end_turns();
   void arm_deadline_timer();
   void on_log_durable(LogPosition position);
-  void touch_those_with_orders();
+  void schedule_replicas_with_pending_changes();
   void expire_keys();
   void forget(Replica& replica);  // The replica is about to be destroyed.
   // Counts the replicas' changes of status, their events and their removals.
@@ -71,7 +71,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   ConvergentRowSteps& row_steps() override;
 
  private:
-  void drive_pending_range_change(Replica& replica);
+  void advance_and_report_range_change(Replica& replica);
 
   DataPlaneHost& host_;
   RangeStore& store_;

@@ -118,7 +118,7 @@ std::set<NodeId> ReplicaReports::nodes_with_replica(RangeId range) const {
   return nodes;
 }
 
-void ReplicaReports::gather(RangeId range, Done done) {
+void ReplicaReports::gather_range_reports(RangeId range, Done done) {
   RangeReport found;
   if (auto report = local_report(range)) found.replicas.push_back(std::move(*report));
   request_reports(nodes_with_replica(range), {.range = range}, {std::move(found), std::move(done)});

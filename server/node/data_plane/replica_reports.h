@@ -28,8 +28,8 @@ class ReplicaReports : DataPlanePart {
   std::optional<ReplicaReport> local_report(RangeId range) const;  // None: this node has no replica of the range.
   // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside
   // this call.
-  void gather(RangeId range, Done done);
-  void gather_denials(Done done);  // Collects the ACL LOG of all nodes. `done` runs as in gather().
+  void gather_range_reports(RangeId range, Done done);
+  void gather_denials(Done done);  // Collects the ACL LOG of all nodes. `done` runs as in gather_range_reports().
 
   void on_request(NodeId from, std::string_view frame);
   void on_report(NodeId from, std::string_view frame);

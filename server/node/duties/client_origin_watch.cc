@@ -38,7 +38,7 @@ ClientPlace ClientOriginWatch::inherited_client_place(const sharding::RangeDescr
   return busiest != nullptr ? busiest->clients : ClientPlace();
 }
 
-ClientOriginWatch::Watched ClientOriginWatch::begin(Replica& replica, Instant now) const {
+ClientOriginWatch::Watched ClientOriginWatch::start_watching(Replica& replica, Instant now) const {
   replica.load().origins() = {};
   ClientPlace place = inherited_client_place(replica.shape());
   return {ClientOrigins(place.node, std::move(place.zone)), now};
@@ -46,7 +46,7 @@ ClientOriginWatch::Watched ClientOriginWatch::begin(Replica& replica, Instant no
 
 // Takes the range's command counts since the last call. Clients that can be redirected with MOVED follow the leader, so
 // they count for no node. All others count for the node that they are connected to.
-ClientOrigins::Period ClientOriginWatch::take_period(Replica& replica) const {
+ClientOrigins::Period ClientOriginWatch::take_command_counts_by_origin(Replica& replica) const {
   OriginCounts counts = std::exchange(replica.load().origins(), {});
   const Directory& directory = state_.directory;
   const bool has_map = is_default(replica.keyspace()) && !directory.whole();
@@ -73,13 +73,13 @@ ClientPlace ClientOriginWatch::update_client_location(Replica& replica, Watched&
   if (const uint64_t periods = (now - watched.period_began) / period; periods != 0) {
     // Idle ranges are sampled less often, so add an empty period for each one that was skipped.
     for (uint64_t missed = 1; missed < std::min(periods, kMissedPeriodsMax); ++missed) watched.origins.add({});
-    watched.origins.add(take_period(replica));
+    watched.origins.add(take_command_counts_by_origin(replica));
     watched.period_began = now;
   }
   return {watched.origins.node(), watched.origins.zone()};
 }
 
-void ClientOriginWatch::sample_loop(Instant now) {
+void ClientOriginWatch::sample_event_loop_load(Instant now) {
   const std::optional<NodeFacts>& own = health_.own_facts();
   if (!is_on() || !own || !own->load) {
     relief_ = {};

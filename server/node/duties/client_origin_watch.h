@@ -30,11 +30,11 @@ class ClientOriginWatch : NodePart {
       : NodePart(part), health_(health), facts_(facts) {}
 
   // Begins to watch a range that this node has just come to lead, or that has split or merged.
-  Watched begin(Replica& replica, Instant now) const;
+  Watched start_watching(Replica& replica, Instant now) const;
   // Returns where most clients of the range are. Call it about once a second.
   ClientPlace update_client_location(Replica& replica, Watched& watched, Instant now) const;
 
-  void sample_loop(Instant now);  // Call it once a second.
+  void sample_event_loop_load(Instant now);  // Call it once a second.
   bool loop_is_full() const { return relief_.yields(); }
 
  private:
@@ -47,7 +47,7 @@ class ClientOriginWatch : NodePart {
 
   bool is_on() const;
   ClientPlace inherited_client_place(const sharding::RangeDescriptor& shape) const;
-  ClientOrigins::Period take_period(Replica& replica) const;
+  ClientOrigins::Period take_command_counts_by_origin(Replica& replica) const;
 
   const NodeHealthMonitor& health_;
   const FactsByRange& facts_;

@@ -54,7 +54,7 @@ void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& 
   }
 }
 
-WalkedFiles walk_files(storage::FileSystem& fs, const StoragePaths& paths) {
+WalkedFiles sum_storage_file_sizes(storage::FileSystem& fs, const StoragePaths& paths) {
   WalkedFiles sum;
   add_files_in(fs, paths.sstables, sum);
   add_files_in(fs, paths.manifest, sum);
@@ -72,15 +72,15 @@ DiskKeeper::DiskKeeper(const NodePart& part)
 
 void DiskKeeper::begin_start() {
   reserve_.adopt();
-  measure();
+  measure_disk_usage();
   const uint64_t lacking = kFreedForStart - std::min(kFreedForStart, account_.facts().free);
   resize_reserve(reserve_.bytes() - std::min(reserve_.bytes(), lacking));
 }
 
 void DiskKeeper::end_start() {
   open_ = true;
-  count_tables();
-  measure();
+  refresh_sstable_sizes();
+  measure_disk_usage();
   adjust_reserve(kFreedForStart);
   report_space_to_storage();
 }
@@ -90,9 +90,9 @@ void DiskKeeper::tick(Instant now) {
   measure_at_ = now + kMeasureDiskEvery;
   if (now >= count_at_) {
     count_at_ = now + data_plane_.replicas().size() * kCountingPausePerReplica;
-    count_tables();
+    refresh_sstable_sizes();
   }
-  measure();
+  measure_disk_usage();
   // The log has failed to allocate a segment.
   if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();
   probe_quota(now);
@@ -101,7 +101,7 @@ void DiskKeeper::tick(Instant now) {
   measure_held_files(now);
 }
 
-void DiskKeeper::count_tables() {
+void DiskKeeper::refresh_sstable_sizes() {
   const storage::StoreSpace::Needs needs = data_plane_.store().space()->needs();
   table_bytes_ = data_plane_.store().table_bytes();
   merge_bytes_ = needs.merge_bytes;
@@ -113,7 +113,7 @@ uint64_t DiskKeeper::known_file_bytes() const {
 }
 
 // The free space is measured anew each time. So nothing adds up errors, and other programs count too.
-void DiskKeeper::measure() {
+void DiskKeeper::measure_disk_usage() {
   const NodeOptions& options = state_.options;
   const uint64_t memtables = open_ ? data_plane_.store().memtable_bytes() : 0;
   log_bytes_ = open_ ? data_plane_.log().metrics().file_bytes.get() : 0;
@@ -140,18 +140,18 @@ void DiskKeeper::adjust_reserve(uint64_t growth_max) {
 void DiskKeeper::resize_reserve(uint64_t bytes) {
   if (bytes == reserve_.bytes()) return;
   const bool lacks_space = !reserve_.resize(bytes);
-  measure();
+  measure_disk_usage();
   if (lacks_space) note_refused_write();
 }
 
 // Before the log and the store are open, the size of their files is not known.
 void DiskKeeper::note_refused_write() {
   if (!open_) return;
-  count_tables();
-  measure();
+  refresh_sstable_sizes();
+  measure_disk_usage();
   const bool knew_quota = account_.assumes_quota();
   account_.note_refused_write();
-  measure();
+  measure_disk_usage();
   probe_at_ = loop_.now() + kProbeQuotaEvery;
   if (knew_quota || !account_.assumes_quota()) return;
   loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
@@ -163,7 +163,7 @@ void DiskKeeper::note_refused_write() {
 // A large write that was refused says little about the space below it, and an estimate that is too low would keep
 // compactions from ever freeing room. So the reserve grows for a moment until it is refused, which measures the quota.
 void DiskKeeper::probe_quota(Instant now) {
-  const std::optional<uint64_t> trial = account_.reserve_beyond_quota();
+  const std::optional<uint64_t> trial = account_.reserve_size_to_probe_quota();
   if (!trial || now < probe_at_ + (account_.full() ? 0 : kProbeQuotaWithRoomAfter)) return;
   probe_at_ = now + kProbeQuotaEvery;
   const uint64_t before = reserve_.bytes();
@@ -178,13 +178,13 @@ void DiskKeeper::probe_quota(Instant now) {
   // has to fit first.
   if (fits && !account_.full()) account_.forget_quota();
   (void)reserve_.resize(before);
-  measure();
+  measure_disk_usage();
 }
 
 // Another program may have taken the space that running compactions have claimed. If the reserve made up for that, one
 // flush would empty it, and the node could no longer start or delete. So it gives up at most what this claim needs.
 std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use) {
-  measure();
+  measure_disk_usage();
   if (!account_.has_space_for(bytes, use)) return std::nullopt;
   TempBytes claim(use == storage::DiskUse::kOwed ? drawn_ : claimed_);
   claim.set(bytes);
@@ -195,7 +195,7 @@ std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use)
 }
 
 bool DiskKeeper::make_room() {
-  measure();
+  measure_disk_usage();
   note_refused_write();
   regrow_at_ = loop_.now() + kRegrowthPause;
   const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
@@ -256,7 +256,7 @@ void DiskKeeper::measure_held_files(Instant now) {
   });
   env_.background->submit(JobPriority::kLow,
                           [fs = env_.fs, loop = env_.loop, paths = data_plane_.storage().paths(), walked, then] {
-                            *walked = walk_files(*fs, paths);
+                            *walked = sum_storage_file_sizes(*fs, paths);
                             loop->post(then);
                             return false;
                           });

@@ -39,8 +39,8 @@ class DiskKeeper : NodePart {
  private:
   using Sum = std::shared_ptr<std::atomic<uint64_t>>;
 
-  void count_tables();
-  void measure();
+  void refresh_sstable_sizes();
+  void measure_disk_usage();
   void adjust_reserve(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
   void note_refused_write();

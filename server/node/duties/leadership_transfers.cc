@@ -34,7 +34,7 @@ void LeadershipTransfers::hand_back() {
     const NodeId owner = state_.directory.owner(id);
     if (owner == state_.identity.node || !may_lead(state_.directory.find_range(id), owner)) continue;
     if (owner.value == 0 || !state_.peer(owner).reachable || state_.peer(owner).held.value == 0 ||
-        state_.leaving.leaving(owner) || !health_.takes_leadership(owner, id) || health_.is_poor_leader(owner)) {
+        state_.leaving.leaving(owner) || !health_.can_accept_leadership(owner, id) || health_.is_poor_leader(owner)) {
       continue;
     }
     if (handover_at_.contains({id, owner})) continue;
@@ -65,7 +65,7 @@ NodeId LeadershipTransfers::successor(const Replica& replica) const {
       best = node;
       match = peer.match;
     }
-    if (!health_.takes_leadership(node, replica.range()) || health_.is_poor_leader(node)) continue;
+    if (!health_.can_accept_leadership(node, replica.range()) || health_.is_poor_leader(node)) continue;
     if (peer.match.value + state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
   }
   if (std::ranges::find(close, owner) != close.end()) return owner;
@@ -115,7 +115,7 @@ NodeId LeadershipTransfers::healthier_successor(const Replica& replica, bool mus
   for (const consensus::PeerStatus& peer : status.peers) {
     const NodeId node = peer.member.node;
     if (!peer.voter || peer.snapshotting || !state_.peer(node).reachable ||
-        !health_.takes_leadership(node, replica.range()))
+        !health_.can_accept_leadership(node, replica.range()))
       continue;
     if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
     // An older build that sends no Findings knows nothing of probation, and would hand the leadership straight back.

@@ -47,11 +47,11 @@ uint64_t fair_cap(std::vector<uint64_t> sizes, uint64_t total) {
 
 void MemoryGovernor::tick() {
   measure_storage();
-  if (loop_.now() >= logs_due_) measure_logs();
-  if (process_bytes) measure_other();
+  if (loop_.now() >= logs_due_) measure_and_trim_logs();
+  if (process_bytes) estimate_untracked_memory();
   if (state_.options.cache_follows_budget && !shrinks_on_) resize_caches();
   warn_if_exhausted();
-  state_.memory->fail_stalled_turns(loop_.now());
+  state_.memory->resolve_stalled_memory_waits(loop_.now());
 }
 
 void MemoryGovernor::measure_storage() {
@@ -69,7 +69,7 @@ void MemoryGovernor::measure_storage() {
   budget.set_measured(MemoryConsumer::kCommands, replicas.waiting_bytes + replicas.pending_bytes);
 }
 
-void MemoryGovernor::measure_logs() {
+void MemoryGovernor::measure_and_trim_logs() {
   const auto& replicas = data_plane_.replicas();
   logs_due_ = loop_.now() + replicas.size() * kLogPauseForEachReplica;
   MemoryBudget& budget = *state_.memory;
@@ -97,7 +97,7 @@ void MemoryGovernor::measure_logs() {
 
 // Estimates the memory that no known consumer accounts for. The estimate rises at once and falls slowly, so that a
 // reservation that is not yet in use still shrinks the block cache, and short dips do not grow it.
-void MemoryGovernor::measure_other() {
+void MemoryGovernor::estimate_untracked_memory() {
   MemoryBudget& budget = *state_.memory;
   const uint64_t before = budget.used(MemoryConsumer::kOther);
   const uint64_t known = budget.used() - before;

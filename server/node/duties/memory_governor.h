@@ -30,8 +30,8 @@ class MemoryGovernor : NodePart {
 
  private:
   void measure_storage();
-  void measure_logs();
-  void measure_other();
+  void measure_and_trim_logs();
+  void estimate_untracked_memory();
   void resize_caches();
   void warn_if_exhausted();
 

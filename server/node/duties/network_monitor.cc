@@ -82,7 +82,7 @@ void NetworkMonitor::handle_slow_nodes(Instant now) {
     const bool first = slow_nodes_.try_emplace(node, 0).second;
     if (first)
       loop_.note(LogLevel::kWarn, fmt::format("node {} keeps answering late: other nodes lead its ranges", node.value));
-    if (state_.liveness.contains(node)) depose(now, node, first);
+    if (state_.liveness.contains(node)) shun_slow_leader(now, node, first);
   }
 }
 
@@ -116,7 +116,7 @@ bool NetworkMonitor::is_replaceable_leader(NodeId node) const {
 
 // A transfer of leadership would have to pass the slow link, behind all that waits there. So the others treat the node
 // as dead for a moment, and elect. Afterwards it counts again as a follower, in case another node fails.
-void NetworkMonitor::depose(Instant now, NodeId node, bool first) {
+void NetworkMonitor::shun_slow_leader(Instant now, NodeId node, bool first) {
   Instant& shun_at = slow_nodes_.at(node);
   if (state_.network.of(state_.identity.node) != Ailment::kNone || now < shun_at) return;
   shun_at = now + kShunPause;

@@ -23,7 +23,7 @@ class NetworkMonitor : NodePart {
   void handle_slow_nodes(Instant now);
   void handle_faulty_links();
   bool is_replaceable_leader(NodeId node) const;
-  void depose(Instant now, NodeId node, bool first);
+  void shun_slow_leader(Instant now, NodeId node, bool first);
 
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Instant> slow_nodes_;  // For each slow node, the earliest time to treat it as dead again.

@@ -51,14 +51,17 @@ void NodeHealthMonitor::tick(Instant now) {
 
 // Whether to report early, because peers need to know quickly who leads and who can accept leadership.
 bool NodeHealthMonitor::needs_early_report() const {
-  return own_.has_room == state_.full.own || own_.log_full != refuses_entries() || own_.draining != state_.draining ||
-         own_.disk != disk_pace(state_.identity.node) || own_leaderships_ != topology_changes();
+  return own_.has_room == state_.full.own || own_.log_full != lacks_space_for_log_entries() ||
+         own_.draining != state_.draining || own_.disk != disk_pace(state_.identity.node) ||
+         own_leaderships_ != topology_changes();
 }
 
 // Returns a counter that changes when a local range changes its leader or members, or a node comes or goes.
 uint64_t NodeHealthMonitor::topology_changes() const { return hearings_ + data_plane_.status_changes(); }
 
-bool NodeHealthMonitor::refuses_entries() const { return state_.full.account || !data_plane_.log().has_room(); }
+bool NodeHealthMonitor::lacks_space_for_log_entries() const {
+  return state_.full.account || !data_plane_.log().has_room();
+}
 
 // After a write has failed for lack of space, the disk counts as full for a while, because the retry may fail too.
 // DiskAccount has its own hysteresis and needs no such delay.
@@ -186,7 +189,7 @@ CopyState NodeHealthMonitor::survey_follower(const Replica& replica, NodeId node
 void NodeHealthMonitor::finish_survey(Instant now) {
   HealthReport report;
   report.has_room = !state_.full.own;
-  report.log_full = refuses_entries();
+  report.log_full = lacks_space_for_log_entries();
   report.draining = state_.draining;
   report.disk = disk_pace(state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
@@ -331,7 +334,7 @@ uint32_t NodeHealthMonitor::level(NodeId node) const {
 }
 
 // Returns the median of the samples, since a delayed report gives an outlier.
-std::optional<int64_t> NodeHealthMonitor::clock_ms(NodeId node) const {
+std::optional<int64_t> NodeHealthMonitor::clock_offset_ms(NodeId node) const {
   const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr || peer->clocks.size() < kClockSamples / 2 + 1) return std::nullopt;
   std::vector<int64_t> clocks(peer->clocks.begin(), peer->clocks.end());
@@ -357,7 +360,7 @@ bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
   return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
 }
 
-bool NodeHealthMonitor::takes_leadership(NodeId node, RangeId range) const {
+bool NodeHealthMonitor::can_accept_leadership(NodeId node, RangeId range) const {
   const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr) return true;  // The node may run a build that sends no reports.
   if (!peer->report.has_room || peer->report.draining) return false;
@@ -441,7 +444,7 @@ HealthView NodeHealthMonitor::view() const {
       node.report = &peer->second.report;
       node.reported_at = peer->second.reported_at;
       node.unchanged_at = peer->second.unchanged_at;
-      node.clock_ms = clock_ms(id);
+      node.clock_ms = clock_offset_ms(id);
     }
   }
   const auto add = [&](RangeId id) -> HealthView::Range& {

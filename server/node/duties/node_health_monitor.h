@@ -30,7 +30,7 @@ class NodeHealthMonitor : NodePart {
   void greet(NodeId node);
 
   // False: the node says that it cannot lead the range, or any: its disk is full, or it is about to stop.
-  bool takes_leadership(NodeId node, RangeId range = {}) const;
+  bool can_accept_leadership(NodeId node, RangeId range = {}) const;
   // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
   // local one.
   bool is_poor_leader(NodeId node) const;
@@ -40,7 +40,7 @@ class NodeHealthMonitor : NodePart {
   // The health of the whole cluster. The result is cached for up to 100 ms.
   const HealthSummary& summary() const;
   // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
-  std::optional<int64_t> clock_ms(NodeId node) const;
+  std::optional<int64_t> clock_offset_ms(NodeId node) const;
   // Returns a peer's last reported figures, however old, or null.
   const NodeFacts* facts(NodeId node) const;
   std::optional<DiskFacts> disk_facts(NodeId node) const;  // Unlike facts(), this also works for the local node.
@@ -105,7 +105,7 @@ class NodeHealthMonitor : NodePart {
       const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
   bool is_idle_and_unchanged(Instant now);
   void extend_unchanged_reports(Instant now);
-  bool refuses_entries() const;  // See HealthReport::log_full.
+  bool lacks_space_for_log_entries() const;  // See HealthReport::log_full.
   void update_disk_full_state(Instant now);
   HealthView view() const;
 

@@ -23,7 +23,7 @@ void PathProber::tick(Instant now) {
   loop_lags_ = links_->note_tick(now);
   for (const auto& [node, report] : state_.liveness) {
     Peer& peer = peer_of(node, report.liveness.incarnation);
-    probe(now, report, peer);
+    send_due_probes(now, report, peer);
     update_bypasses(now, node, peer);
   }
   env_.data->flush();
@@ -43,7 +43,7 @@ PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
   return peer;
 }
 
-void PathProber::probe(Instant now, const PeerReport& report, Peer& peer) {
+void PathProber::send_due_probes(Instant now, const PeerReport& report, Peer& peer) {
   const bool takes_probes = report.heard() && report.findings && !state_.given_up(report.node);
   const Findings& theirs = report.findings ? *report.findings : Findings();
   const uint32_t rounds = state_.rest_rounds();

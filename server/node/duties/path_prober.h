@@ -33,7 +33,7 @@ class PathProber : NodePart {
   };
 
   Peer& peer_of(NodeId node, Incarnation life);
-  void probe(Instant now, const PeerReport& report, Peer& peer);
+  void send_due_probes(Instant now, const PeerReport& report, Peer& peer);
   void update_bypasses(Instant now, NodeId node, Peer& peer);
   void publish_findings();
 

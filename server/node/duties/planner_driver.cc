@@ -72,7 +72,7 @@ void PlannerDriver::run_next_step() {
 
 // Searches for existing keys with the prefix of a new rule. After an error, a later call searches again.
 void PlannerDriver::search_keys_for_prefix_rule() {
-  const auto due = checking_ ? std::nullopt : rule_to_check(state_.directory);
+  const auto due = checking_ ? std::nullopt : next_prefix_rule_to_check(state_.directory);
   if (!due) return;
   checking_ = true;
   const Checked asked{data_plane_.system_replica()->core().term(), due->first, due->second};

@@ -21,11 +21,13 @@ constexpr Duration kTellAllEach = 20 * kMillisecond;
 constexpr uint64_t kHealthyLag = 1024;  // A healthy follower is at most this many entries behind.
 constexpr uint64_t kNewsShare = 50;     // A figure is reported again when it has changed by more than 1/50.
 
-bool differ(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b) > std::max(a, b) / kNewsShare; }
+bool differ_significantly(uint64_t a, uint64_t b) {
+  return std::max(a, b) - std::min(a, b) > std::max(a, b) / kNewsShare;
+}
 
-bool differ(const CommandMix& a, const CommandMix& b) {
-  return differ(a.writes, b.writes) || differ(a.crossing, b.crossing) || a.too_large != b.too_large ||
-         a.prefix != b.prefix;
+bool differ_significantly(const CommandMix& a, const CommandMix& b) {
+  return differ_significantly(a.writes, b.writes) || differ_significantly(a.crossing, b.crossing) ||
+         a.too_large != b.too_large || a.prefix != b.prefix;
 }
 
 // The sum takes the prefix of the part that adds the most crossing commands.
@@ -38,7 +40,7 @@ void add_mix(CommandMix& sum, const CommandMix& part) {
 
 // Returns the key that halves the range's bytes, or an empty string if it cannot split. A key with more than half of
 // the bytes gets a range of its own.
-std::string middle_by_bytes(Replica& replica) {
+std::string split_key_halving_bytes(Replica& replica) {
   std::optional<std::string> key = sharding::key_of_bound(replica.tablet().middle_key());
   if (!key) return {};
   key->resize(std::min(key->size(), kSplitKeyMax - 1));
@@ -62,7 +64,7 @@ void RangeStatsReporter::tick(Instant now) {
     frame.transactions = take_tallies();
   }
   for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
-    if (replica->range() != kSystemRange && replica->leads()) measure(*replica, now, frame.ranges);
+    if (replica->range() != kSystemRange && replica->leads()) measure_and_collect_changes(*replica, now, frame.ranges);
   }
   const bool all = now >= tell_all_at_;
   if (all) {
@@ -115,7 +117,7 @@ void RangeStatsReporter::sample_traffic(Instant now) {
     add_mix(second.mix, known->second.mix);
   }
   traffic_.sample(seconds, now);
-  clients_.sample_loop(now);
+  clients_.sample_event_loop_load(now);
   if (std::ranges::any_of(seconds, [](const auto& keyspace) { return keyspace.second.load > 0; })) ++version_;
 }
 
@@ -149,7 +151,7 @@ void RangeStatsReporter::inherit_rates(const sharding::RangeDescriptor& shape, R
   }
 }
 
-void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& news) {
+void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& news) {
   const auto [entry, first] = measured_.try_emplace(replica.range());
   Measured& known = entry->second;
   const sharding::RangeDescriptor& shape = replica.shape();
@@ -158,16 +160,16 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
   const storage::TabletStats stats = replica.tablet().stats();
   RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
   anew ? inherit_rates(shape, facts) : measure_rates(replica, known, now, facts);
-  if (anew) known.clients = clients_.begin(replica, now);
+  if (anew) known.clients = clients_.start_watching(replica, now);
   facts.clients = clients_.update_client_location(replica, known.clients, now);
-  facts.healthy = healthy(replica);
+  facts.healthy = all_replicas_are_healthy(replica);
   const NodeOptions& options = state_.options;
   known.hot_since = !anew && facts.load > options.split_load ? std::min(known.hot_since, known.at) : kNever;
   const bool hot = known.hot_since != kNever && now >= known.hot_since + options.split_load_time;
   if (is_ordered(shape.keyspace_id)) {
     if (hot) facts.middle = replica.load().middle_key(shape);
     facts.hot_split = facts.middle.empty() ? 0 : 1;
-    if (facts.middle.empty()) facts.middle = middle_by_bytes(replica);
+    if (facts.middle.empty()) facts.middle = split_key_halving_bytes(replica);
     // The split key is estimated from SSTables only, so flush if most data is in the memtable.
     if (facts.bytes > options.split_bytes && 2 * stats.memtable_bytes > facts.bytes) replica.tablet().flush();
   } else if (hot) {
@@ -177,14 +179,14 @@ void RangeStatsReporter::measure(Replica& replica, Instant now, FactsByRange& ne
   known.counts = replica.load().counts();
   known.term = replica.core().term();
   const RangeFacts& told = known.told;
-  if (anew || differ(facts.bytes, told.bytes) || differ(facts.load, told.load) || facts.healthy != told.healthy ||
-      facts.hot_split != told.hot_split || facts.middle != told.middle || differ(facts.mix, told.mix) ||
-      facts.clients != told.clients) {
+  if (anew || differ_significantly(facts.bytes, told.bytes) || differ_significantly(facts.load, told.load) ||
+      facts.healthy != told.healthy || facts.hot_split != told.hot_split || facts.middle != told.middle ||
+      differ_significantly(facts.mix, told.mix) || facts.clients != told.clients) {
     news[replica.range()] = known.told = facts;
   }
 }
 
-bool RangeStatsReporter::healthy(const Replica& replica) const {
+bool RangeStatsReporter::all_replicas_are_healthy(const Replica& replica) const {
   if (replica.convergent()) {
     const auto copies = data_plane_.convergent().replica_health(replica.range());
     return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
@@ -193,7 +195,8 @@ bool RangeStatsReporter::healthy(const Replica& replica) const {
   return std::ranges::all_of(status.peers, [&](const consensus::PeerStatus& peer) {
     const NodeId node = peer.member.node;
     return state_.peer(node).reachable && !peer.snapshotting && !peer.probing && !peer.suspect &&
-           peer.match.value + kHealthyLag >= status.last_index.value && health_.takes_leadership(node, replica.range());
+           peer.match.value + kHealthyLag >= status.last_index.value &&
+           health_.can_accept_leadership(node, replica.range());
   });
 }
 

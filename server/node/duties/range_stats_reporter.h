@@ -44,13 +44,13 @@ class RangeStatsReporter : NodePart {
     RangeFacts told;
     ClientOriginWatch::Watched clients;
   };
-  void measure(Replica& replica, Instant now, FactsByRange& news);
+  void measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& news);
   void measure_rates(Replica& replica, Measured& known, Instant now, RangeFacts& facts) const;
   void inherit_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const;
   TransactionTallies take_tallies();
   void count_transactions(NodeId origin, const TransactionTallies& tallies);
   void sample_traffic(Instant now);
-  bool healthy(const Replica& replica) const;
+  bool all_replicas_are_healthy(const Replica& replica) const;
   void store_report(NodeId from, RangeFactsFrame frame);
 
   const NodeHealthMonitor& health_;

@@ -79,7 +79,7 @@ std::string unreached_nodes_text(const NodeState& state) {
 void ReadinessCheck::tick(Instant now) {
   if (!awaits_leaders_) return;
   const size_t leaderless = count_leaderless();
-  if (awaits_until_ == 0 || !unfinished_start().empty() || !why_ranges_are_unserved().empty()) {
+  if (awaits_until_ == 0 || !why_startup_is_unfinished().empty() || !why_ranges_are_unserved().empty()) {
     awaits_until_ = now + kFirstLeadersAwaited;
   } else {
     awaits_leaders_ = leaderless > 0 && now < awaits_until_;
@@ -110,7 +110,7 @@ std::string ReadinessCheck::expired_certificate() const {
   return "the certificate of the TLS client port has expired";
 }
 
-std::string ReadinessCheck::unfinished_start() const {
+std::string ReadinessCheck::why_startup_is_unfinished() const {
   if (state_.identity.node.value == 0) return "not joined yet";
   if (!state_.directory_loaded || !state_.directory.cluster()) return "the system range is not loaded yet";
   if (state_.directory.foreign()) return "the nodes of this copy have not found each other yet";
@@ -127,7 +127,7 @@ std::string ReadinessCheck::unfinished_start() const {
 // makes all nodes unready for a network fault.
 std::string ReadinessCheck::local_problem() const {
   if (state_.draining) return "draining";
-  if (std::string why = unfinished_start(); !why.empty()) return why;
+  if (std::string why = why_startup_is_unfinished(); !why.empty()) return why;
   switch (state_.network.of(state_.identity.node)) {
     case Ailment::kSlow: return "this node keeps answering the others late";
     case Ailment::kBroken: return "this node is cut off from most others";

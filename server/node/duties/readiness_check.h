@@ -25,7 +25,7 @@ class ReadinessCheck : NodePart {
   std::string expired_certificate() const;
 
  private:
-  std::string unfinished_start() const;
+  std::string why_startup_is_unfinished() const;
   std::string local_problem() const;
   size_t count_leaderless() const;
   std::string why_ranges_are_unserved() const;

@@ -25,13 +25,14 @@ constexpr Duration kLongStall = 400 * kMillisecond;  // A node that stalls for s
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
 // operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
-bool patterns_hear_sentinel(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
+bool patterns_receive_sentinel_events(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
 
 bool has_sentinel_listeners(const SessionHub& hub) {
   const Subscriptions& subscriptions = hub.listeners.subscriptions();
   const auto is_heard = [&](std::string_view name) { return subscriptions.names(Topic::kChannel).contains(name); };
   return is_heard("+switch-master") || is_heard("+sdown") || is_heard("-sdown") ||
-         ((patterns_hear_sentinel(hub) || hub.has_sentinel_port) && !subscriptions.names(Topic::kPattern).empty());
+         ((patterns_receive_sentinel_events(hub) || hub.has_sentinel_port) &&
+          !subscriptions.names(Topic::kPattern).empty());
 }
 
 }  // namespace
@@ -54,7 +55,7 @@ SentinelView SentinelMonitor::view(ListenerKind kind) const {
   if (state_.directory.nodes().empty()) add(own, SentinelNode::State::kDown);
   if (data_plane_.router().hub().settings.sentinel_master == config::SentinelMaster::kShared) {
     view.shared_master = recorded_master();
-    view.record = record_state();
+    view.record = master_record_freshness();
   }
   return view;
 }
@@ -64,7 +65,7 @@ NodeId SentinelMonitor::recorded_master() const {
   return cluster ? cluster->sentinel_master : NodeId();
 }
 
-SentinelView::Record SentinelMonitor::record_state() const {
+SentinelView::Record SentinelMonitor::master_record_freshness() const {
   using Record = SentinelView::Record;
   const Instant now = loop_.now();
   const bool may_be_stale = refreshed_at_ <= lost_contact_at_ || now - last_tick_ > kLongStall;
@@ -74,7 +75,7 @@ SentinelView::Record SentinelMonitor::record_state() const {
 
 // A former master that returns still finds itself in its own replica of the metadata. If it answered from that, clients
 // would fail over to it and back again. A read that fails counts too, because then no newer record can be had.
-void SentinelMonitor::refresh_record(Instant now) {
+void SentinelMonitor::refresh_master_record(Instant now) {
   if (state_.first_life && state_.directory.ranges().empty()) {
     refreshed_at_ = master_seen_at_ = now;  // A new node has no old record.
   } else if (now - last_tick_ > kLongStall || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
@@ -88,7 +89,7 @@ void SentinelMonitor::refresh_record(Instant now) {
 }
 
 // A failover closes the connections of many clients, so a master is replaced only by a node in a better state.
-void SentinelMonitor::check_master(Instant now) {
+void SentinelMonitor::replace_master_if_needed(Instant now) {
   using State = SentinelNode::State;
   const auto& nodes = state_.directory.nodes();
   const auto state_of_member = [&](NodeId id) {
@@ -153,8 +154,8 @@ bool SentinelMonitor::is_heard_by_a_peer(NodeId node) const {
 }
 
 void SentinelMonitor::tick(Instant now) {
-  refresh_record(now);
-  if (state_.directory.level() >= kSentinelMasterLevel) check_master(now);
+  refresh_master_record(now);
+  if (state_.directory.level() >= kSentinelMasterLevel) replace_master_if_needed(now);
   last_tick_ = now;
   publish_events();
 }
@@ -171,7 +172,7 @@ void SentinelMonitor::publish_events() {
     if (kind.internal && state_.options.internal.client.empty()) continue;
     std::vector<SentinelEvents::Message> messages = events_[i].follow(view(kind), names);
     if (messages.empty()) continue;
-    const Listeners::SentinelAudience audience{.kind = kind, .patterns = patterns_hear_sentinel(own)};
+    const Listeners::SentinelAudience audience{.kind = kind, .patterns = patterns_receive_sentinel_events(own)};
     loop_.run_after(kAnnouncementDelay, [this, audience, messages = std::move(messages)] {
       for (const auto& [channel, text] : messages) data_plane_.router().hub().listeners.post(channel, text, audience);
     });

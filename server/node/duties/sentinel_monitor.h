@@ -25,9 +25,9 @@ class SentinelMonitor : NodePart {
 
  private:
   NodeId recorded_master() const;
-  SentinelView::Record record_state() const;
-  void refresh_record(Instant now);
-  void check_master(Instant now);
+  SentinelView::Record master_record_freshness() const;
+  void refresh_master_record(Instant now);
+  void replace_master_if_needed(Instant now);
   void publish_events();
   SentinelNode::State state_of(const NodeRecord& record) const;
   bool is_with_majority(const std::function<bool(NodeId)>& hears) const;

@@ -44,7 +44,7 @@ void BootstrapCheck::poll_join_addresses() {
   const auto all = std::make_shared<WaitGroup>([this, round](bool /*ok*/) { join_or_create_cluster(*round); });
   for (const std::string& address : addresses) {
     all->begin();
-    joining_.who_is_at(address, [all, round, address](const std::optional<LifeReplyFrame>& reply) {
+    joining_.query_identity_at(address, [all, round, address](const std::optional<LifeReplyFrame>& reply) {
       if (!reply) round->silent = address;
       if (reply && !reply->cluster.empty()) round->member = address;
       all->end(true);

@@ -127,7 +127,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   // The answer has the cluster's format level, so clients need not wait until the directory is loaded.
   (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
   for (const auto& [id, address] : answer->peers) {
-    if (id != answer->node) hint(id).address = address;
+    if (id != answer->node) find_or_add_peer_hint(id).address = address;
   }
   save_hints();
   if (const auto adopted = start_as_member(Arrival::kNewMember); !adopted) {
@@ -168,7 +168,7 @@ void ClusterJoin::announce() {
   check_addresses();
   record_restored_cluster();
   announce_addresses();
-  record_level();
+  persist_format_level();
   finalize_restored_name();
 }
 
@@ -217,7 +217,7 @@ void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
   }
 }
 
-void ClusterJoin::record_level() {
+void ClusterJoin::persist_format_level() {
   if (state_.directory.level() <= state_.identity.level || loop_.now() < record_level_at_) return;
   record_level_at_ = loop_.now() + kRecordLevelPause;
   Identity raised = state_.identity;
@@ -250,7 +250,7 @@ void ClusterJoin::announce_addresses() {
   };
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
   // Nobody tells a node that was removed. It learns that by asking.
-  if (recorded && (state_.draining || hears_the_cluster())) return;
+  if (recorded && (state_.draining || leads_or_reaches_all_members())) return;
   const Replica* system = data_plane_.system_replica();
   const bool loads = !state_.directory_loaded && (system == nullptr || !system->core().damaged());
   if (loads || loop_.now() < announce_at_) return;
@@ -303,7 +303,7 @@ void ClusterJoin::announce_addresses() {
 
 // Reaching the presumed leader of the system range is not enough, because an unreachable node may have replaced it. So
 // all members must be reachable.
-bool ClusterJoin::hears_the_cluster() const {
+bool ClusterJoin::leads_or_reaches_all_members() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return data_plane_.leads_system() ||
          (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
@@ -359,30 +359,31 @@ void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
 void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   const std::string old = known.addresses.peer;
-  who_is_at(frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
-    if (now && now->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *now));
-    who_is_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
-      const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
-      // One process may answer at both addresses, such as an IP address and a host name.
-      if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
-      if (!now) {  // Most likely it is the member itself, which names a wrong address.
-        const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
-                                            frame.addresses.peer, kAdvertiseAdvice);
-        loop_.note(LogLevel::kWarn, why);
-        return (*answer)(refusal_frame(state_.identity.cluster, why));
-      }
-      loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
-                                               id.value, old, frame.addresses.peer));
-      (*answer)(
-          refusal_frame(state_.identity.cluster, fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
-    });
-  });
+  query_identity_at(
+      frame.addresses.peer, [this, frame, answer, old, id = known.id](const std::optional<LifeReplyFrame>& now) {
+        if (now && now->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *now));
+        query_identity_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
+          const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
+          // One process may answer at both addresses, such as an IP address and a host name.
+          if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
+          if (!now) {  // Most likely it is the member itself, which names a wrong address.
+            const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
+                                                frame.addresses.peer, kAdvertiseAdvice);
+            loop_.note(LogLevel::kWarn, why);
+            return (*answer)(refusal_frame(state_.identity.cluster, why));
+          }
+          loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
+                                                   id.value, old, frame.addresses.peer));
+          (*answer)(refusal_frame(state_.identity.cluster,
+                                  fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
+        });
+      });
 }
 
 // A new node counts, and replaces a member, only if it answers at the address that it names.
 void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallDone done) {
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
-  who_is_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
+  query_identity_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *there));
     // The first release does not answer this identity check. It can join only at the first format level, where it
     // replaces no member.

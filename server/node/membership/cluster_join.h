@@ -50,11 +50,11 @@ class ClusterJoin : NodePart {
   void announce();      // Tells the other nodes what they have to know about this one. Call it in every tick.
   void update_peers();  // Gives the present addresses of the peers to the links and the transport.
   void serve(std::string_view request, Transport::CallDone done);
-  // who_is_at() asks which node listens at an address. It gives nullopt if nobody answers in time, or nobody who
-  // understands the question.
+  // query_identity_at() asks which node listens at an address. It gives nullopt if nobody answers in time, or nobody
+  // who understands the question.
   static constexpr Duration kAnswerLimit = kSecond;  // The usual time to wait for that answer.
-  void who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
-                 Duration patience = kAnswerLimit);
+  void query_identity_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                         Duration patience = kAnswerLimit);
   void add_address_facts(AdviceFacts& facts) const;
   // Whether the fatal error of this node is a member's answer that the node was removed from the cluster.
   bool refused_as_removed() const { return refused_as_removed_; }
@@ -76,10 +76,10 @@ class ClusterJoin : NodePart {
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
   bool announces_name() const;          // Whether the present cluster level can record its name and internal addresses.
   void announce_addresses();
-  bool hears_the_cluster() const;
+  bool leads_or_reaches_all_members() const;
   void write_member_record(NodeRecord record, Transport::CallDone done);
   std::string acceptance_reply(NodeId node) const;
-  void record_level();
+  void persist_format_level();
   void finalize_restored_name();
   void note_unanswered(const std::string& address);
   // In a cluster that was restored from copied data directories, the leader of the system range calls this to record
@@ -101,12 +101,12 @@ class ClusterJoin : NodePart {
   bool has_recorded_address(NodeId node) const;  // Whether the system range has a peer address for the node.
   void save_and_apply_peer_hints();
   void save_hints();
-  PeerHint& hint(NodeId node);
+  PeerHint& find_or_add_peer_hint(NodeId node);
 
   // cluster_join_lives.cc
   LifeFrame own_incarnation_frame(bool takes_part) const;
   // Whether the reply is from another process that claims to be this node.
-  bool is_this_node(const LifeReplyFrame& reply) const;
+  bool is_duplicate_of_this_node(const LifeReplyFrame& reply) const;
   void ask_peers_before_rejoin(const std::set<std::string>& addresses);
   void decide_rejoin(const ReturnCheck& check);
   void refuse_start(const Error& why, Incarnation outlived);

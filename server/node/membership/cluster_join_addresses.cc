@@ -23,9 +23,10 @@ void ClusterJoin::learn_peer_addresses(const JoinReplyFrame& answer) {
   bool news = false;
   for (const auto& [id, address] : answer.peers) {
     probe_new_address(id, address, NamedBy::kOthers);
-    if (id == state_.identity.node || address.empty() || has_recorded_address(id) || !hint(id).address.empty())
+    if (id == state_.identity.node || address.empty() || has_recorded_address(id) ||
+        !find_or_add_peer_hint(id).address.empty())
       continue;
-    hint(id).address = address;
+    find_or_add_peer_hint(id).address = address;
     news = true;
   }
   if (news) save_and_apply_peer_hints();
@@ -54,26 +55,27 @@ void ClusterJoin::probe_new_address(NodeId node, const std::string& address, Nam
     const auto at_old = [this, before, address, named_by, now = *there](const std::optional<LifeReplyFrame>& old) {
       looking_.erase({before.node, address});
       // The peer has restarted or moved meanwhile, so the answers may be outdated.
-      if (hint(before.node) != before) return;
+      if (find_or_add_peer_hint(before.node) != before) return;
       const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
       // If one process answers at both addresses, only that process may choose between them. A second process runs on a
       // copied data directory, and is ignored.
       if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) switch_address(before.node, address);
     };
     // The way to the old address may be as slow as that to the new one.
-    who_is_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
+    query_identity_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
   };
-  who_is_at(address, at_new, kSlowLinkPatience);
+  query_identity_at(address, at_new, kSlowLinkPatience);
 }
 
 void ClusterJoin::switch_address(NodeId node, const std::string& address) {
-  loop_.note(LogLevel::kInfo, fmt::format("node {} has moved from {} to {}", node.value, hint(node).address, address));
+  loop_.note(LogLevel::kInfo,
+             fmt::format("node {} has moved from {} to {}", node.value, find_or_add_peer_hint(node).address, address));
   if (has_recorded_address(node)) {
     const NodeAddresses& old = state_.directory.nodes().at(node).addresses;
     announced_[node] = {old.peer, old};
     announced_[node].addresses.peer = address;
   }
-  hint(node).address = address;
+  find_or_add_peer_hint(node).address = address;
   move_unsaved_ = true;
   save_and_apply_peer_hints();
 }
@@ -88,7 +90,7 @@ void ClusterJoin::save_and_apply_peer_hints() {
   update_peers();
 }
 
-PeerHint& ClusterJoin::hint(NodeId node) {
+PeerHint& ClusterJoin::find_or_add_peer_hint(NodeId node) {
   const auto at = std::ranges::lower_bound(peers_, node, {}, &PeerHint::node);
   if (at != peers_.end() && at->node == node) return *at;
   PeerHint fresh;
@@ -132,7 +134,7 @@ void ClusterJoin::update_peers() {
   bool changed = false;
   for (const auto& [id, address] : addresses) {
     env_.data->set_address(id, address);
-    std::string& known = hint(id).address;
+    std::string& known = find_or_add_peer_hint(id).address;
     changed = changed || known != address;
     known = address;
   }

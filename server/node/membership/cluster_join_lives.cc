@@ -28,7 +28,7 @@ LifeFrame ClusterJoin::own_incarnation_frame(bool takes_part) const {
   return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, state_.options.addresses.peer};
 }
 
-bool ClusterJoin::is_this_node(const LifeReplyFrame& reply) const {
+bool ClusterJoin::is_duplicate_of_this_node(const LifeReplyFrame& reply) const {
   const Identity& self = state_.identity;
   return reply.uuid == self.uuid && reply.cluster == self.cluster && reply.life != life_;
 }
@@ -72,8 +72,8 @@ void ClusterJoin::ask_peers_before_rejoin(const std::set<std::string>& addresses
   const auto all = std::make_shared<WaitGroup>([this, check](bool /*ok*/) { decide_rejoin(*check); });
   for (const std::string& address : addresses) {
     all->begin();
-    who_is_at(address, [this, address, all, check](const std::optional<LifeReplyFrame>& reply) {
-      if (reply && is_this_node(*reply)) check->twin = address;
+    query_identity_at(address, [this, address, all, check](const std::optional<LifeReplyFrame>& reply) {
+      if (reply && is_duplicate_of_this_node(*reply)) check->twin = address;
       if (reply) check->newer = std::max(check->newer, reply->newer);
       all->end(true);
     });
@@ -111,7 +111,7 @@ void ClusterJoin::serve_incarnation_query(const LifeFrame& frame, Transport::Cal
   if (member && state_.given_up(frame.node)) {
     reply.newer = frame.incarnation.next();  // with others of its kind it would have a majority
   } else if (member && frame.node != self.node) {
-    PeerHint& known = hint(frame.node);
+    PeerHint& known = find_or_add_peer_hint(frame.node);
     if (const Incarnation heard = state_.peer(frame.node).incarnation; heard > known.incarnation) {
       known.incarnation = heard;
       known.life = 0;
@@ -130,14 +130,14 @@ void ClusterJoin::serve_incarnation_query(const LifeFrame& frame, Transport::Cal
 
 // Records a peer's incarnation. Returns false if the file PEERS does not have its current address yet.
 bool ClusterJoin::record_incarnation(const LifeFrame& frame) {
-  if (PeerHint& known = hint(frame.node); frame.life != known.life) {
+  if (PeerHint& known = find_or_add_peer_hint(frame.node); frame.life != known.life) {
     known.incarnation = frame.incarnation;
     known.life = frame.life;
     if (known.address.empty() && !has_recorded_address(frame.node)) known.address = frame.address;
     save_and_apply_peer_hints();
   }
   probe_new_address(frame.node, frame.address, NamedBy::kItself);
-  const std::string& address = hint(frame.node).address;
+  const std::string& address = find_or_add_peer_hint(frame.node).address;
   return address.empty() || (address == frame.address && !move_unsaved_);
 }
 
@@ -163,7 +163,7 @@ void ClusterJoin::record_heartbeat_incarnations() {
   if (loop_.now() < tell_at_) return;
   bool changed = false;
   for (const auto& [id, report] : state_.liveness) {
-    PeerHint& known = hint(id);
+    PeerHint& known = find_or_add_peer_hint(id);
     if (report.liveness.incarnation <= known.incarnation) continue;
     known.incarnation = report.liveness.incarnation;
     known.life = 0;
@@ -172,8 +172,8 @@ void ClusterJoin::record_heartbeat_incarnations() {
   if (changed) save_hints();
 }
 
-void ClusterJoin::who_is_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
-                            Duration patience) {
+void ClusterJoin::query_identity_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
+                                    Duration patience) {
   const auto answer = [open = std::make_shared<bool>(true),
                        done = std::move(done)](const std::optional<LifeReplyFrame>& reply) {
     if (std::exchange(*open, false)) done(reply);

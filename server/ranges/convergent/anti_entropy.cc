@@ -76,11 +76,11 @@ void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   for (const NodeId node : range.replicas.present) {
     const bool thorough = fills && !known.fetched.contains(node);
     if (node != exchange_.self() && exchange_.reaches(node) && loop_.now() >= known.peers[node].next_at)
-      return compare(range, node, thorough);
+      return compare_with_peer(range, node, thorough);
   }
 }
 
-void AntiEntropy::compare(ConvergentRange& range, NodeId node, bool thorough) {
+void AntiEntropy::compare_with_peer(ConvergentRange& range, NodeId node, bool thorough) {
   known_[range.id].peers[node].busy = true;
   attended_ = range.id;
   ++sessions_;
@@ -133,7 +133,7 @@ void AntiEntropy::finish_initial_sync(ConvergentRange& range, Known& known) {
   if (std::exchange(known.concluding, true)) return;
   if (!range.copy->filled()) {
     loop_.note(LogLevel::kInfo, range.id, "the replica has received all data");
-    ranges_.record(range.id, {EventKind::kFilled});
+    ranges_.record_protocol_event(range.id, {EventKind::kFilled});
   }
   range.copy->mark_initial_sync_done([this, id = range.id, epoch = known.epoch](std::string_view error) {
     const auto still = known_.find(id);

@@ -77,7 +77,7 @@ class AntiEntropy : DataPlanePart {
   using Next = void (AntiEntropy::*)(const SessionPointer&, ConvergentRange&, const Note&, const Source&);
 
   void start_due_comparison(ConvergentRange& range);
-  void compare(ConvergentRange& range, NodeId node, bool thorough);
+  void compare_with_peer(ConvergentRange& range, NodeId node, bool thorough);
   bool has_fetched_enough(const ConvergentRange& range, const Known& known) const;
   void finish_initial_sync(ConvergentRange& range, Known& known);
 
@@ -86,10 +86,12 @@ class AntiEntropy : DataPlanePart {
   // began.
   ConvergentRange* range_of(const Session& session);
   void send_request(const SessionPointer& session, Note request, Next next);
-  void on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
-  void on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
-  void on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
-  void ask_rows(const SessionPointer& session);
+  void on_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                        const Source& source);
+  void on_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
+  void merge_received_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                           const Source& source);
+  void request_differing_rows(const SessionPointer& session);
 
   PeerExchange& exchange_;
   ConvergentRangeTable& ranges_;

@@ -61,7 +61,7 @@ void AntiEntropy::start(RangeId id, NodeId peer, bool thorough, Fetched done) {
   const auto session = std::make_shared<Session>(
       Session{id, peer, thorough, std::move(done), range->copy->actor(), range->replicas.epoch});
   send_request(session, {.kind = Note::Kind::kBranches, .number = range->copy->tree().root()},
-               &AntiEntropy::on_branches);
+               &AntiEntropy::on_branch_hashes);
 }
 
 ConvergentRange* AntiEntropy::range_of(const Session& session) {
@@ -83,17 +83,17 @@ void AntiEntropy::send_request(const SessionPointer& session, Note request, Next
   if (!exchange_.ask(session->peer, request, answered)) session->done(false, false);
 }
 
-void AntiEntropy::on_branches(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                              const Source& source) {
+void AntiEntropy::on_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                                   const Source& source) {
   Decoder in(answer.body);
   for (size_t branch = 0; answer.kind == Note::Kind::kDone && branch < Tree::kFanOut; ++branch)
     session->branches |= uint64_t{in.u64() != range.copy->tree().branch(branch) ? 1U : 0U} << branch;
-  if (session->branches == 0) return on_leaves(session, range, {}, source);
-  send_request(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaves);
+  if (session->branches == 0) return on_leaf_hashes(session, range, {}, source);
+  send_request(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaf_hashes);
 }
 
-void AntiEntropy::on_leaves(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                            const Source& /*source*/) {
+void AntiEntropy::on_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                                 const Source& /*source*/) {
   Decoder in(answer.body);
   Leaves& leaves = session->leaves;
   for_each_leaf(session->branches, [&](size_t leaf) {
@@ -101,20 +101,21 @@ void AntiEntropy::on_leaves(const SessionPointer& session, ConvergentRange& rang
     leaves[leaf] = theirs != 0 && theirs != range.copy->tree().leaf(leaf);
   });
   if (!in.ok()) return session->done(false, false);
-  ranges_.record(range.id, {.kind = session->branches == 0 ? EventKind::kTreesEqual : EventKind::kTreesDiffer,
-                            .node = session->peer,
-                            .first = static_cast<uint64_t>(std::popcount(session->branches)),
-                            .second = leaves.count()});
+  ranges_.record_protocol_event(range.id,
+                                {.kind = session->branches == 0 ? EventKind::kTreesEqual : EventKind::kTreesDiffer,
+                                 .node = session->peer,
+                                 .first = static_cast<uint64_t>(std::popcount(session->branches)),
+                                 .second = leaves.count()});
   if (!session->thorough) {
     std::unique_ptr<Leaves>& suspects = known_[range.id].peers[session->peer].suspects;
     const std::unique_ptr<Leaves> before =
         std::exchange(suspects, leaves.any() ? std::make_unique<Leaves>(leaves) : nullptr);
     leaves &= before && !CAIRN_PLANTED("no-anti-entropy") ? *before : Leaves();
   }
-  ask_rows(session);
+  request_differing_rows(session);
 }
 
-void AntiEntropy::ask_rows(const SessionPointer& session) {
+void AntiEntropy::request_differing_rows(const SessionPointer& session) {
   if (session->after.empty() && session->failures == 0) {
     size_t& first = session->first = session->end;
     while (first < Tree::kLeaves && !session->leaves[first]) ++first;
@@ -127,11 +128,11 @@ void AntiEntropy::ask_rows(const SessionPointer& session) {
   send_request(
       session,
       {.kind = Note::Kind::kRows, .number = session->first * (Tree::kLeaves + 1) + session->end, .key = session->after},
-      &AntiEntropy::on_rows);
+      &AntiEntropy::merge_received_rows);
 }
 
-void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                          const Source& source) {
+void AntiEntropy::merge_received_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                                      const Source& source) {
   auto rows = decode_key_rows(answer.body);
   if (!rows) return session->done(false, false);
   merge_all(range, std::move(*rows), source,
@@ -140,10 +141,11 @@ void AntiEntropy::on_rows(const SessionPointer& session, ConvergentRange& range,
               counters_of(session->range).repairs += merged.changed;
               const bool far = ranges_.in_other_site(session->range, session->peer);
               const EventKind kind = far ? EventKind::kFetchedFromSite : EventKind::kRowsFetched;
-              if (merged.changed > 0) ranges_.record(session->range, {kind, session->peer}, merged.changed);
+              if (merged.changed > 0)
+                ranges_.record_protocol_event(session->range, {kind, session->peer}, merged.changed);
               session->failures = ok ? 0 : session->failures + 1;
               if (ok) session->after = next;
-              session->failures < kPageTries ? ask_rows(session) : session->done(false, false);
+              session->failures < kPageTries ? request_differing_rows(session) : session->done(false, false);
             });
 }
 

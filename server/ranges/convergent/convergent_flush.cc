@@ -20,7 +20,7 @@ void ConvergentFlush::start() {
   const auto fetched = std::make_shared<consensus::Quorum::Nodes>(bit_of(replicas, exchange_.self()));
   const auto all = std::make_shared<WaitGroup>(
       [self = shared_from_this(), fetched, quorum = ranges_.quorum(range, command_.target().consistency, true)](
-          bool /*ok*/) { quorum.met_by(*fetched) ? self->delete_from({}) : self->end(false); });
+          bool /*ok*/) { quorum.met_by(*fetched) ? self->delete_keys_after({}) : self->end(false); });
   for (const NodeId node : replicas.all) {
     if (node == exchange_.self()) continue;
     all->begin();
@@ -32,7 +32,7 @@ void ConvergentFlush::start() {
   all->end(true);
 }
 
-void ConvergentFlush::delete_from(std::string after) {
+void ConvergentFlush::delete_keys_after(std::string after) {
   ConvergentReplica* copy = ranges_.local_replica_of(range_);
   if (copy == nullptr) return end(false);
   copy->page(0, consensus::MerkleTree::kLeaves, std::move(after),
@@ -44,7 +44,7 @@ void ConvergentFlush::delete_from(std::string after) {
 void ConvergentFlush::delete_page(const KeyRows& rows, std::string next) {
   const auto all = std::make_shared<WaitGroup>([self = shared_from_this(), next = std::move(next)](bool ok) {
     if (!ok || next.empty()) return self->end(ok);
-    self->loop_.run_after(0, [self, next] { self->delete_from(next); });
+    self->loop_.run_after(0, [self, next] { self->delete_keys_after(next); });
   });
   for (const auto& [key, row] : rows) {
     if (dead_since_ms(row) == kDeletedAtMs) continue;

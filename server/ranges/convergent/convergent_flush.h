@@ -32,7 +32,7 @@ class ConvergentFlush : DataPlanePart, public std::enable_shared_from_this<Conve
   void start();
 
  private:
-  void delete_from(std::string after);
+  void delete_keys_after(std::string after);
   void delete_page(const KeyRows& rows, std::string next);
   void delete_key(std::string_view key, ReplyDone done);
   void end(bool ok);

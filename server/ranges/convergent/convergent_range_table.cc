@@ -126,7 +126,7 @@ void ConvergentRangeTable::tick() {
 
 // ---- quorums ----
 
-void ConvergentRangeTable::record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
+void ConvergentRangeTable::record_protocol_event(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
   if (const ConvergentReplica* copy = local_replica_of(id)) copy->replica().log_driver().record(event, count);
 }
 

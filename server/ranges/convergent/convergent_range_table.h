@@ -64,7 +64,7 @@ class ConvergentRangeTable : DataPlanePart {
   void tick();
   void nodes_changed() { ++version_; }
   // Adds the event to the history of the range's local replica, if there is one.
-  void record(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);
+  void record_protocol_event(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);
 
   // Returns the node that coordinates the commands of this node's clients in the range: this node if it can, or the
   // leader of its site (zone). 0: none.

@@ -52,7 +52,7 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     // knowing it.
     if (range == nullptr || source.epoch / 2 != range->replicas.epoch / 2)
       return exchange.answer(source, request.id, {});
-    if (request.kind == Note::Kind::kHint) return hints.store(*range, request, source);
+    if (request.kind == Note::Kind::kHint) return hints.store_hint_from_peer(*range, request, source);
     if (!range->copy || range->retired) return exchange.answer(source, request.id, {});
     if (request.kind == Note::Kind::kMerge) return serve_merge(*range, request, source);
     request.kind == Note::Kind::kRead ? serve_read(*range, request, source)
@@ -163,8 +163,8 @@ void ConvergentRanges::step_done(uint64_t step, std::string_view reply) {
 
 // ---- commands ----
 
-std::string ConvergentRanges::admit(CommandCall& call, RangeId id) {
-  std::string refusal = is_for_one_replica(*call.spec) ? "" : merge_refusal(*call.spec, call.argv);
+std::string ConvergentRanges::admission_error(CommandCall& call, RangeId id) {
+  std::string refusal = is_for_one_replica(*call.spec) ? "" : unmergeable_command_error(*call.spec, call.argv);
   const Consistency level = call.target.consistency;
   if (!refusal.empty() || (level != Consistency::kSession && level != Consistency::kLocal)) return refusal;
   ConvergentRange* range = parts_->ranges.find(id);
@@ -212,7 +212,7 @@ bool ConvergentRanges::execute(const CommandCall& call, RangeId range) {
         ->start();
   } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
     p.host.deliver(call.target, error_reply(kSessionEnded));
-  } else if (const std::string refusal = merge_refusal(*call.spec, call.argv); !refusal.empty()) {
+  } else if (const std::string refusal = unmergeable_command_error(*call.spec, call.argv); !refusal.empty()) {
     p.host.deliver(call.target, error_reply(refusal));
   } else {
     p.coordinator.start(call, range);
@@ -249,9 +249,9 @@ void ConvergentRanges::tick(Instant now) {
   p.handover.tick();
 }
 
-void ConvergentRanges::liveness_changed(NodeId peer, bool met) {
+void ConvergentRanges::liveness_changed(NodeId peer, bool newly_connected) {
   parts_->ranges.nodes_changed();
-  if (met) parts_->anti_entropy.on_peer_connected(peer);
+  if (newly_connected) parts_->anti_entropy.on_peer_connected(peer);
 }
 
 void ConvergentRanges::peer_lost(NodeId peer) { parts_->exchange.peer_lost(peer); }

@@ -40,7 +40,7 @@ class ConvergentRanges {
   // ---- commands ----
   // Checks a command of this node's clients, and may change its consistency. Returns the error that refuses it, or
   // nothing.
-  std::string admit(CommandCall& call, RangeId range);
+  std::string admission_error(CommandCall& call, RangeId range);
   // The node that coordinates the commands of this node's clients in the range: this node where it can. 0: no suitable
   // node is reachable.
   NodeId coordinator_of(RangeId range);
@@ -60,7 +60,7 @@ class ConvergentRanges {
   void on_frame(const PeerIdentity& from, std::string_view frame);
   void end_turn();
   void tick(Instant now);
-  void liveness_changed(NodeId peer, bool met);
+  void liveness_changed(NodeId peer, bool newly_connected);
   void peer_lost(NodeId peer);
   void stop();
   bool owes_peers() const;

@@ -113,7 +113,7 @@ ConvergentReplica::Survey ConvergentReplica::empty_survey() const {
 }
 
 // Builds the Merkle tree from a scan of the current rows. Writes during the scan add their changes separately.
-void ConvergentReplica::start_survey() {
+void ConvergentReplica::start_merkle_tree_scan() {
   auto found = std::make_shared<Survey>(survey_);
   storage::FetchRequest request;
   request.visit = [found](std::string_view key, std::string_view row) {
@@ -156,7 +156,7 @@ void ConvergentReplica::begin() {
   survey_ = empty_survey();
   surveyed_ = false;
   restart_at_ = kNever;
-  start_survey();
+  start_merkle_tree_scan();
 }
 
 void ConvergentReplica::end() { large_.end(kNotOpen); }
@@ -171,19 +171,19 @@ void ConvergentReplica::tick() {
   if (debts_unsaved_ && !saving_debts_) persist_missed_write_records();
   if ((control_ && (filled() || !born_filled_)) || std::exchange(loading_, true)) return;
   const auto load = [this](RowView& rows) {
-    if (!load_control(rows)) return false;
+    if (!load_control_row(rows)) return false;
     if (born_filled_ && !filled()) {
       control_ = {true, purged_epoch()};
-      write_control(rows);
+      write_control_row(rows);
     }
     return true;
   };
-  run({}, StepUse::kReads, {load, [this](std::string_view) { loading_ = false; }});
+  run_row_step({}, StepUse::kReads, {load, [this](std::string_view) { loading_ = false; }});
 }
 
 // ---- steps ----
 
-void ConvergentReplica::run(std::string_view key, StepUse use, RowStep step, uint64_t writer) {
+void ConvergentReplica::run_row_step(std::string_view key, StepUse use, RowStep step, uint64_t writer) {
   if (!open()) return step.done(kNotOpen);
   const TraceId trace = step.trace;
   const uint64_t id = steps_.add(std::move(step));
@@ -198,7 +198,7 @@ void ConvergentReplica::run(std::string_view key, StepUse use, RowStep step, uin
   if (replica_.execute({&spec, argv, place, 2, target}, reply)) host_.deliver(target, text);
 }
 
-bool ConvergentReplica::load_control(RowView& rows) {
+bool ConvergentReplica::load_control_row(RowView& rows) {
   if (control_) return true;
   const RowResult row = rows.get(kControlRow);
   if (row.state == RowState::kNeedsRows) return false;
@@ -216,7 +216,7 @@ bool ConvergentReplica::load_control(RowView& rows) {
 
 // The row includes the time of the last purge. New writes must get later timestamps than a tombstone that is purged
 // here but still exists elsewhere.
-void ConvergentReplica::write_control(RowView& rows) const {
+void ConvergentReplica::write_control_row(RowView& rows) const {
   const Control control = control_.value_or(Control());
   std::string row;
   put_u8(row, control.filled ? 1 : 0);
@@ -230,25 +230,25 @@ void ConvergentReplica::write_control(RowView& rows) const {
 }
 
 void ConvergentReplica::mark_initial_sync_done(StepDone done) {
-  run({}, StepUse::kFrees,
-      {[this](RowView& rows) {
-         if (!load_control(rows)) return false;
-         control_ = {true, purged_epoch()};
-         write_control(rows);
-         return true;
-       },
-       std::move(done)});
+  run_row_step({}, StepUse::kFrees,
+               {[this](RowView& rows) {
+                  if (!load_control_row(rows)) return false;
+                  control_ = {true, purged_epoch()};
+                  write_control_row(rows);
+                  return true;
+                },
+                std::move(done)});
 }
 
 void ConvergentReplica::persist_purge_epoch(uint64_t epoch, StepDone done) {
-  run({}, StepUse::kFrees,
-      {[this, epoch](RowView& rows) {
-         if (!load_control(rows)) return false;
-         control_ = {control_ && control_->filled, std::max(epoch, purged_epoch())};
-         write_control(rows);
-         return true;
-       },
-       std::move(done)});
+  run_row_step({}, StepUse::kFrees,
+               {[this, epoch](RowView& rows) {
+                  if (!load_control_row(rows)) return false;
+                  control_ = {control_ && control_->filled, std::max(epoch, purged_epoch())};
+                  write_control_row(rows);
+                  return true;
+                },
+                std::move(done)});
 }
 
 void ConvergentReplica::record_missed_writes(NodeId node, uint64_t since_ms) {
@@ -265,37 +265,37 @@ void ConvergentReplica::mark_hints_lost(NodeId node) {
 void ConvergentReplica::persist_missed_write_records() {
   saving_debts_ = true;
   debts_unsaved_ = false;
-  run({}, StepUse::kFrees,
-      {[this](RowView& rows) {
-         if (!load_control(rows)) return false;
-         write_control(rows);
-         return true;
-       },
-       [this](std::string_view error) {
-         saving_debts_ = false;
-         debts_unsaved_ = debts_unsaved_ || !error.empty();
-       }});
+  run_row_step({}, StepUse::kFrees,
+               {[this](RowView& rows) {
+                  if (!load_control_row(rows)) return false;
+                  write_control_row(rows);
+                  return true;
+                },
+                [this](std::string_view error) {
+                  saving_debts_ = false;
+                  debts_unsaved_ = debts_unsaved_ || !error.empty();
+                }});
 }
 
 std::string ConvergentReplica::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
 
 void ConvergentReplica::edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done,
                                  uint64_t writer, TraceId trace) {
-  run(key, use,
-      {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
-         const RowResult row = rows.get(row_key);
-         if (!load_control(rows) || row.state == RowState::kNeedsRows) return false;
-         const std::optional<std::string> next = edit(row.value);
-         if (!next) return true;
-         survey_.replace(row_key, row.value, *next, rows.now_ms());
-         next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
-         return true;
-       },
-       std::move(done), trace},
-      writer);
+  run_row_step(key, use,
+               {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
+                  const RowResult row = rows.get(row_key);
+                  if (!load_control_row(rows) || row.state == RowState::kNeedsRows) return false;
+                  const std::optional<std::string> next = edit(row.value);
+                  if (!next) return true;
+                  survey_.replace(row_key, row.value, *next, rows.now_ms());
+                  next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
+                  return true;
+                },
+                std::move(done), trace},
+               writer);
 }
 
-void ConvergentReplica::change_large(LargeChange change) {
+void ConvergentReplica::queue_large_change(LargeChange change) {
   change.row_key = row_key(change.key);
   large_.add(std::move(change));
 }
@@ -319,14 +319,14 @@ void ConvergentReplica::merge(Merge merge) {
 
 void ConvergentReplica::read_row(std::string_view key, std::move_only_function<void(std::string_view)> see,
                                  StepDone done, TraceId trace) {
-  run(key, StepUse::kReads,
-      {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
-         const RowResult row = rows.get(row_key);
-         if (row.state == RowState::kNeedsRows) return false;
-         see(row.value);
-         return true;
-       },
-       std::move(done), trace});
+  run_row_step(key, StepUse::kReads,
+               {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
+                  const RowResult row = rows.get(row_key);
+                  if (row.state == RowState::kNeedsRows) return false;
+                  see(row.value);
+                  return true;
+                },
+                std::move(done), trace});
 }
 
 void ConvergentReplica::remove_hint(RangeId range, std::string_view key, std::string row, StepDone done) {
@@ -363,9 +363,9 @@ void ConvergentReplica::read_page(storage::RowPage page, PageDone done) {
     if (!end.complete) found->second = std::move(end.reached);
     return true;
   };
-  run({}, StepUse::kReads, {read, [found, done = std::move(done)](std::string_view error) mutable {
-                              done(error.empty(), std::move(found->first), std::move(found->second));
-                            }});
+  run_row_step({}, StepUse::kReads, {read, [found, done = std::move(done)](std::string_view error) mutable {
+                                       done(error.empty(), std::move(found->first), std::move(found->second));
+                                     }});
 }
 
 void ConvergentReplica::page(size_t first, size_t end, std::string after, PageDone done) {

@@ -62,7 +62,7 @@ class ConvergentReplica : DataPlanePart {
   void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
     edit_row(key, row_key(key), use, std::move(edit), std::move(done), writer, trace);
   }
-  void change_large(LargeChange change);
+  void queue_large_change(LargeChange change);
   // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
   // `hinted`. `admits` is called just before the change. `taken` is false if `admits` has refused, a row is malformed,
   // or the result may not be durable.
@@ -137,11 +137,11 @@ class ConvergentReplica : DataPlanePart {
   std::string row_key(std::string_view key) const;
   std::string leaf_bound(size_t leaf) const;
   Survey empty_survey() const;
-  void start_survey();
-  void run(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
+  void start_merkle_tree_scan();
+  void run_row_step(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
   void persist_missed_write_records();
-  bool load_control(RowView& rows);
-  void write_control(RowView& rows) const;
+  bool load_control_row(RowView& rows);
+  void write_control_row(RowView& rows) const;
   void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,
                 TraceId trace = 0);
   void read_page(storage::RowPage page, PageDone done);

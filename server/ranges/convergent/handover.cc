@@ -104,7 +104,7 @@ void Handover::send_row_if_peers_lack_it(const PagePointer& page, const std::str
   const auto theirs = std::make_shared<std::string>();
   const auto read = std::make_shared<WaitGroup>([this, page, key, row, theirs](bool ok) {
     if (const std::string news = ok ? row_to_hand_over(row, *theirs, page->since_ms) : ""; !news.empty())
-      send(page, key, news);
+      send_row_to_receivers(page, key, news);
     page->all.end(ok);
   });
   const auto answered = [row, theirs, read](const Note& answer, const Source& /*source*/) {
@@ -120,7 +120,7 @@ void Handover::send_row_if_peers_lack_it(const PagePointer& page, const std::str
   read->end(true);
 }
 
-void Handover::send(const PagePointer& page, const std::string& key, const std::string& row) {
+void Handover::send_row_to_receivers(const PagePointer& page, const std::string& key, const std::string& row) {
   const Note request{Note::Kind::kMerge, page->range, page->epoch, exchange_.source(0).mark.sequence, 0, key, row};
   const auto answered = [page](const Note& answer, const Source& /*source*/) { page->all.end(!answer.refused()); };
   for (const NodeId node : page->receivers) {

@@ -52,7 +52,7 @@ class Handover : DataPlanePart {
   static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
   void hand_over_next_page(ConvergentRange& range, uint64_t since_ms);
   void send_row_if_peers_lack_it(const PagePointer& page, const std::string& key, const std::string& row);
-  void send(const PagePointer& page, const std::string& key, const std::string& row);
+  void send_row_to_receivers(const PagePointer& page, const std::string& key, const std::string& row);
 
   ConvergentHost& host_;
   PeerExchange& exchange_;

@@ -28,7 +28,7 @@ void HintedHandoff::add_hint(RangeId range, NodeId node, std::string_view key) {
   if (!owed_[{range, node}].keys.emplace(key).second) return;
   bytes_ += key.size() + kNoteOverhead;
   metrics_.hints_noted.add_owned();
-  ranges_.record(range, {EventKind::kHintNoted, node});
+  ranges_.record_protocol_event(range, {EventKind::kHintNoted, node});
 }
 
 void HintedHandoff::tick() {
@@ -48,7 +48,7 @@ void HintedHandoff::tick() {
     return true;
   });
   for (const Debtor& debtor : due) {
-    if (sending_ < kDebtorsAtOnce) send(debtor);
+    if (sending_ < kDebtorsAtOnce) send_hint_batch(debtor);
   }
   if (handing_on_ > 0 || loop_.now() < hand_on_at_) return;
   hand_on_at_ = loop_.now() + kHintPause;
@@ -62,7 +62,7 @@ void HintedHandoff::tick() {
   for (const auto& [holder, range] : stored) deliver_stored_hints(holder, range);
 }
 
-void HintedHandoff::send(const Debtor& debtor) {
+void HintedHandoff::send_hint_batch(const Debtor& debtor) {
   Owed& owed = owed_.at(debtor);
   CAIRN_ASSERT_MSG(!owed.sending, "one batch of hints at a time goes to a replica");
   owed.sending = true;
@@ -81,7 +81,7 @@ void HintedHandoff::send(const Debtor& debtor) {
     CAIRN_ASSERT_MSG(bytes_ >= keys.back().size() + kNoteOverhead, "each noted key is counted");
     bytes_ -= keys.back().size() + kNoteOverhead;
   }
-  for (const std::string& key : keys) send_key(debtor, key, all);
+  for (const std::string& key : keys) send_hinted_key(debtor, key, all);
   all->end(true);
 }
 
@@ -90,7 +90,8 @@ void HintedHandoff::count_delivered(RangeId range) {
   ++counters_of(range).repairs;
 }
 
-void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all) {
+void HintedHandoff::send_hinted_key(const Debtor& debtor, const std::string& key,
+                                    const std::shared_ptr<WaitGroup>& all) {
   ConvergentRange* range = ranges_.find(debtor.first);
   if (range == nullptr || !range->copy) return;
   all->begin();
@@ -98,7 +99,7 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
     const auto& [id, node] = debtor;
     ok ? count_delivered(id) : add_hint(id, node, key);
     const EventKind kind = ranges_.in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
-    if (ok) ranges_.record(id, {kind, node});
+    if (ok) ranges_.record_protocol_event(id, {kind, node});
     all->end(ok);
   };
   // First: the hint was sent. Second: there is nothing to send.
@@ -121,7 +122,7 @@ void HintedHandoff::send_key(const Debtor& debtor, const std::string& key, const
 
 // ---- rows that this node keeps for others ----
 
-void HintedHandoff::store(ConvergentRange& range, const Note& request, const Source& source) {
+void HintedHandoff::store_hint_from_peer(ConvergentRange& range, const Note& request, const Source& source) {
   const auto& local = ranges_.local();
   const auto holder = std::ranges::find_if(local, [&](RangeId id) {
     const ConvergentReplica& copy = *ranges_.local_replica_of(id);
@@ -138,7 +139,7 @@ void HintedHandoff::store(ConvergentRange& range, const Note& request, const Sou
   const auto done = [this, source, id = request.id, holder = *holder, event](const ConvergentReplica::Merged& merged) {
     if (merged.taken) {
       metrics_.hints_stored.add_owned();
-      ranges_.record(holder, event);
+      ranges_.record_protocol_event(holder, event);
     }
     exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
   };
@@ -183,7 +184,7 @@ void HintedHandoff::deliver_stored_hint(RangeId holder, RangeId range, const std
     ConvergentReplica* copy = ranges_.local_replica_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
     count_delivered(range);
-    ranges_.record(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
+    ranges_.record_protocol_event(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
     copy->remove_hint(range, hint.first, hint.second, [all](std::string_view error) { all->end(error.empty()); });
   });
   const Note request{Note::Kind::kMerge, range, source.epoch, source.mark.sequence, 0, hint.first, hint.second};

@@ -27,7 +27,7 @@ class HintedHandoff : DataPlanePart {
   void tick();
 
   // Keeps a row on disk for a replica that does not answer. This node acts as its stand-in.
-  void store(ConvergentRange& range, const Note& request, const Source& source);
+  void store_hint_from_peer(ConvergentRange& range, const Note& request, const Source& source);
   bool certainly_none_stored(const ConvergentRange& range);
 
  private:
@@ -37,9 +37,9 @@ class HintedHandoff : DataPlanePart {
     bool sending = false;
     Instant again_at = 0;
   };
-  void send(const Debtor& debtor);
+  void send_hint_batch(const Debtor& debtor);
   void count_delivered(RangeId range);
-  void send_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
+  void send_hinted_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
   std::vector<NodeId> receivers(const ConvergentRange& range) const;
   void deliver_stored_hints(RangeId holder, RangeId range);
   void deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,

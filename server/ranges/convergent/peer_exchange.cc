@@ -32,34 +32,35 @@ bool PeerExchange::ask(NodeId to, Note request, Answered answered) {
   request.id = asked_.add(to, deadline, {request.epoch, std::move(answered)});
   ++counters_of(request.range).messages;
   if (request.trace != 0) [[unlikely]]
-    traced_.sending_request(to, request);
-  add(to, peer.incarnation, request);
+    traced_.trace_outgoing_request(to, request);
+  append_to_outgoing_frame(to, peer.incarnation, request);
   return true;
 }
 
 void PeerExchange::answer(const Source& to, uint64_t id, Note answer) {
   answer.id = id;
   if (traced_.owes_answers()) [[unlikely]]
-    traced_.sending_answer(to.node, answer);
-  add(to.node, to.mark.life, answer);
+    traced_.trace_outgoing_answer(to.node, answer);
+  append_to_outgoing_frame(to.node, to.mark.life, answer);
 }
 
-void PeerExchange::add(NodeId to, Incarnation life, const Note& note) {
+void PeerExchange::append_to_outgoing_frame(NodeId to, Incarnation life, const Note& note) {
   Outgoing& outgoing = outgoing_[to];
-  if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes) send(to, outgoing);
+  if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes)
+    send_outgoing_frame(to, outgoing);
   outgoing.life = life;
   if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, purged_.last());
   NotesFrame::add(outgoing.frame, note);
 }
 
-void PeerExchange::send(NodeId to, Outgoing& outgoing) {
+void PeerExchange::send_outgoing_frame(NodeId to, Outgoing& outgoing) {
   if (outgoing.frame.empty()) return;
   const bool large = outgoing.frame.size() > kLargeFrameBytes;
   sender_.send(to, std::exchange(outgoing.frame, {}), large);
 }
 
 void PeerExchange::flush() {
-  for (auto& [to, outgoing] : outgoing_) send(to, outgoing);
+  for (auto& [to, outgoing] : outgoing_) send_outgoing_frame(to, outgoing);
 }
 
 void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
@@ -71,7 +72,7 @@ void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
   for (const Note& note : decoded->notes) {
     Source source{from.node, {from.incarnation, note.sequence}, note.epoch};
     if (note.trace != 0) [[unlikely]]
-      traced_.arrived(from.node, note);
+      traced_.trace_arrival(from.node, note);
     if (!note.is_answer()) {
       ++counters_of(note.range).messages;  // Counts the answer that the request will get.
       for_this_life ? serve(note, source) : answer(source, note.id, {});

@@ -49,8 +49,8 @@ class PeerExchange : DataPlanePart {
     Incarnation life;
     std::string frame;
   };
-  void add(NodeId to, Incarnation life, const Note& note);
-  void send(NodeId to, Outgoing& outgoing);
+  void append_to_outgoing_frame(NodeId to, Incarnation life, const Note& note);
+  void send_outgoing_frame(NodeId to, Outgoing& outgoing);
 
   consensus::StampClock purged_;
   uint64_t sequence_ = 0;

@@ -66,7 +66,8 @@ bool QuorumCoordinator::is_behind(const CommandCall& command) const {
 }
 
 void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done done) {
-  if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2) return start_each_key(command, range);
+  if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2)
+    return start_call_per_key(command, range);
   if (bytes_ > node_.options.replica.waiting_bytes_max) {
     const std::string busy = error_reply(kBusy);
     return done ? done(busy) : host_.deliver(command.target, busy);
@@ -94,7 +95,7 @@ void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done do
   }
 }
 
-void QuorumCoordinator::start_each_key(const CommandCall& command, RangeId range) {
+void QuorumCoordinator::start_call_per_key(const CommandCall& command, RangeId range) {
   const auto replies = std::make_shared<std::vector<std::string>>(command.argv.size() - 1);
   const auto all =
       std::make_shared<WaitGroup>([this, replies, spec = command.spec, target = command.target](bool /*ok*/) {
@@ -156,7 +157,7 @@ void QuorumCoordinator::begin(const CallPointer& call) {
   if (stopped_) return give_up(call, kNoQuorum);
   ConvergentRange* range = ranges_.find(call->range);
   const ReplyTarget& target = call->command.target();
-  if (range == nullptr || !range->coordinates() || !range->chosen) return hand_over(call);
+  if (range == nullptr || !range->coordinates() || !range->chosen) return reroute_call(call);
   if (ranges_.is_local_to_other_site(target)) return finish(call, kOtherSite);
   if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
     return give_up(call, kTooFewReplicas);
@@ -167,17 +168,17 @@ void QuorumCoordinator::begin(const CallPointer& call) {
     const NodeId origin = range->has_sites() ? ranges_.coordinator_for(*range) : NodeId{};
     if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
         call->level() == Consistency::kDefault)
-      return call->next ? forward_to_other_coordinator(call) : hand_over(call);
+      return call->next ? forward_to_other_coordinator(call) : reroute_call(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
     return retry_later(call, &QuorumCoordinator::begin);
   }
   trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
   call->actor = range->copy->actor();
-  reads ? read(call, *range) : evaluate(call, *range);
+  reads ? begin_quorum_read(call, *range) : evaluate_on_local_replica(call, *range);
 }
 
-void QuorumCoordinator::hand_over(const CallPointer& call) {
+void QuorumCoordinator::reroute_call(const CallPointer& call) {
   // If part of a multi-key command is queued behind this call, forward both the same way. Otherwise the part would
   // overtake it.
   const bool part_follows = lines_.at(call->line)->parts != call->parts;
@@ -260,7 +261,7 @@ void QuorumCoordinator::tick(Instant now) {
     const CallPointer call = begun.lock();
     if (!call || call->phase == Call::Phase::kOver) continue;
     if (call->large != 0 && !call->admitted) call->deadline = std::max(call->deadline, large_deadline_);
-    now < call->deadline || may_take_longer(*call, now) ? begun_.push_back(call) : give_up(call, kNoQuorum);
+    now < call->deadline || may_exceed_deadline(*call, now) ? begun_.push_back(call) : give_up(call, kNoQuorum);
   }
 }
 

@@ -28,8 +28,8 @@ class QuorumCoordinator : DataPlanePart {
                     ConvergentRangeTable& ranges, HintedHandoff& hints, ConvergentMetrics& metrics)
       : DataPlanePart(part), host_(host), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
-  // Starts a command that merge_refusal() accepts. The reply goes to `done`, or else to the command's target, maybe
-  // inside this call.
+  // Starts a command that unmergeable_command_error() accepts. The reply goes to `done`, or else to the command's
+  // target, maybe inside this call.
   void start(const CommandCall& command, RangeId range, Done done = {});
   // Whether an earlier command of the same connection on the same key is under way here.
   bool is_behind(const CommandCall& command) const;
@@ -87,9 +87,9 @@ class QuorumCoordinator : DataPlanePart {
   };
 
   // quorum_coordinator.cc
-  void start_each_key(const CommandCall& command, RangeId range);
+  void start_call_per_key(const CommandCall& command, RangeId range);
   void begin(const CallPointer& call);
-  void hand_over(const CallPointer& call);  // Gives the call to another coordinator.
+  void reroute_call(const CallPointer& call);  // Gives the call to another coordinator.
   void forward_to_other_coordinator(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool has_quorum(const ConvergentRange& range, const Call& call) const;
@@ -102,31 +102,31 @@ class QuorumCoordinator : DataPlanePart {
 
   // quorum_coordinator_large.cc
   bool is_large(Call& call, const ConvergentRange& range, std::string_view row);
-  bool admit_large(const CallPointer& call);
-  bool may_take_longer(const Call& call, Instant now);
-  void begin_soon(const CallPointer& call);
+  bool admit_or_queue_large_call(const CallPointer& call);
+  bool may_exceed_deadline(const Call& call, Instant now);
+  void schedule_call_restart(const CallPointer& call);
   void release_large_budget(Call& call);
   void answer_from_rows(const CallPointer& call, const ConvergentRange& range);
   void evaluate_large(const CallPointer& call, ConvergentRange& range);
 
   // quorum_coordinator_reads.cc
-  void read(const CallPointer& call, ConvergentRange& range);
-  void ask_readers(const CallPointer& call, ConvergentRange& range, bool all);
-  void on_read(const CallPointer& call, const Note& answer, const Source& source);
+  void begin_quorum_read(const CallPointer& call, ConvergentRange& range);
+  void send_read_requests(const CallPointer& call, ConvergentRange& range, bool all);
+  void on_read_answer(const CallPointer& call, const Note& answer, const Source& source);
   void check_read_quorum(const CallPointer& call, bool failed);
   void hedge_slow_reads();
 
   // quorum_coordinator_writes.cc
   KeyContext context_of(Call& call, const ConvergentRange& range);
-  void evaluate(const CallPointer& call, ConvergentRange& range);
-  bool may_edit(const Call& call, const ConvergentRange& range) const;
+  void evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range);
+  bool may_edit_local_row(const Call& call, const ConvergentRange& range) const;
   std::optional<std::string> apply_to_local_row(const CallPointer& call, std::string_view own);
-  std::optional<std::string> apply_result(const CallPointer& call, std::string_view own, KeyRun run);
+  std::optional<std::string> record_result_and_replicate(const CallPointer& call, std::string_view own, KeyRun run);
   void replicate(const CallPointer& call, ConvergentRange& range, std::string_view row);
-  void send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
+  void send_row_to_replica(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
   void record_missed_write(const Call& call, NodeId replica);
   void replicate_again(const CallPointer& call);
-  void on_stored(const CallPointer& call, uint64_t round, std::string_view error);
+  void on_local_write_done(const CallPointer& call, uint64_t round, std::string_view error);
   void check_write_quorum(const CallPointer& call);
 
   ConvergentHost& host_;

@@ -22,7 +22,7 @@ struct LargeRun {
 
   void run(std::string_view own) {
     std::vector<std::string_view> argv;
-    result = run_on_rows(command.call(argv), own, others, context);
+    result = merge_rows_and_run_command(command.call(argv), own, others, context);
   }
 };
 }  // namespace
@@ -36,7 +36,7 @@ bool QuorumCoordinator::is_large(Call& call, const ConvergentRange& range, std::
 }
 
 // False: the call was queued, and restarts when it is admitted.
-bool QuorumCoordinator::admit_large(const CallPointer& call) {
+bool QuorumCoordinator::admit_or_queue_large_call(const CallPointer& call) {
   if (call->admitted) return true;
   if (large_waiting_.empty() && large_bytes_ < kLargeBytesAtOnce) {
     large_bytes_ += call->large;
@@ -49,14 +49,14 @@ bool QuorumCoordinator::admit_large(const CallPointer& call) {
 }
 
 // A large call waits for CPU time on several nodes. It may exceed its deadline as long as they are reachable.
-bool QuorumCoordinator::may_take_longer(const Call& call, Instant now) {
+bool QuorumCoordinator::may_exceed_deadline(const Call& call, Instant now) {
   if (call.large == 0 || stopped_ || now - call.deadline >= kLargeExtraWaits * node_.options.wait_for_leader)
     return false;
   const ConvergentRange* range = ranges_.find(call.range);
   return range != nullptr && range->coordinates() && can_reach_quorums(*range, call, true);
 }
 
-void QuorumCoordinator::begin_soon(const CallPointer& call) {
+void QuorumCoordinator::schedule_call_restart(const CallPointer& call) {
   loop_.run_later([this, call, round = ++call->round] {
     if (call->round == round) begin(call);
   });
@@ -72,7 +72,7 @@ void QuorumCoordinator::release_large_budget(Call& call) {
     large_bytes_ += next->large;
     next->admitted = true;
     next->deadline = std::max(next->deadline, large_deadline_);
-    begin_soon(next);
+    schedule_call_restart(next);
   }
 }
 
@@ -84,8 +84,9 @@ void QuorumCoordinator::answer_from_rows(const CallPointer& call, const Converge
     finish(call, call->reply);
   };
   if (!is_large(*call, range, call->row))
-    return answer(run_on_rows(call->command.call(argv_), call->row, call->others, context_of(*call, range)));
-  if (!admit_large(call)) return;
+    return answer(
+        merge_rows_and_run_command(call->command.call(argv_), call->row, call->others, context_of(*call, range)));
+  if (!admit_or_queue_large_call(call)) return;
   call->begin(Call::Phase::kWaiting);
   const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), std::move(call->others),
                                               context_of(*call, range));
@@ -100,18 +101,19 @@ void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange&
   const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), call->others);
   const auto prepare = [this, call, job, round](const std::string& own) -> Task {
     const ConvergentRange& now = *ranges_.find(call->range);
-    if (call->round != round || !may_edit(*call, now)) return nullptr;
+    if (call->round != round || !may_edit_local_row(*call, now)) return nullptr;
     job->context = context_of(*call, now);
     return [job, &own] { job->run(own); };
   };
   const auto edit = [this, call, job, round](std::string_view own) -> std::optional<std::string> {
     const ConvergentRange& now = *ranges_.find(call->range);
-    if (call->round != round || !may_edit(*call, now) || now.copy->actor() != job->context.actor) return std::nullopt;
+    if (call->round != round || !may_edit_local_row(*call, now) || now.copy->actor() != job->context.actor)
+      return std::nullopt;
     if (!is_same_fence(job->context.import, host_.import_of(now.keyspace))) return std::nullopt;
-    return apply_result(call, own, std::move(job->result));
+    return record_result_and_replicate(call, own, std::move(job->result));
   };
-  const auto stored = [this, call, round](std::string_view error) { on_stored(call, round, error); };
-  range.copy->change_large({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});
+  const auto stored = [this, call, round](std::string_view error) { on_local_write_done(call, round, error); };
+  range.copy->queue_large_change({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});
 }
 
 }  // namespace cairn::server

@@ -11,14 +11,15 @@ constexpr Duration kSpeculateAfterMin = 2 * kMillisecond, kSpeculateAfterMax = 4
 constexpr Duration kSlowFor = kSecond;
 }  // namespace
 
-void QuorumCoordinator::read(const CallPointer& call, ConvergentRange& range) {
+void QuorumCoordinator::begin_quorum_read(const CallPointer& call, ConvergentRange& range) {
   call->begin(Call::Phase::kReading);
   call->asked = call->answered = {exchange_.self()};
-  if ((call->command.spec()->flags & kWrite) != 0 && has_quorum(range, *call)) return evaluate(call, range);
+  if ((call->command.spec()->flags & kWrite) != 0 && has_quorum(range, *call))
+    return evaluate_on_local_replica(call, range);
   range.copy->read_row(
       call->key,
       [this, call, &range, round = call->round](std::string_view row) {
-        if (call->round == round && (!is_large(*call, range, row) || admit_large(call))) call->row = row;
+        if (call->round == round && (!is_large(*call, range, row) || admit_or_queue_large_call(call))) call->row = row;
       },
       [this, call, round = call->round](std::string_view error) {
         if (call->round != round) return;
@@ -32,7 +33,7 @@ void QuorumCoordinator::check_read_quorum(const CallPointer& call, bool failed) 
   if (range == nullptr || range->replicas.epoch != call->epoch || !range->coordinates())
     return retry_later(call, &QuorumCoordinator::begin);
   if (!has_quorum(*range, *call)) {
-    ask_readers(call, *range, failed);
+    send_read_requests(call, *range, failed);
     if (call->outstanding == 0) retry_later(call, &QuorumCoordinator::begin);
     return;
   }
@@ -40,11 +41,11 @@ void QuorumCoordinator::check_read_quorum(const CallPointer& call, bool failed) 
   if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
     answer_from_rows(call, *range);
   } else {
-    evaluate(call, *range);
+    evaluate_on_local_replica(call, *range);
   }
 }
 
-void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& range, bool all) {
+void QuorumCoordinator::send_read_requests(const CallPointer& call, ConvergentRange& range, bool all) {
   const consensus::Quorum quorum = ranges_.quorum(range, call->level(), true);
   const std::vector<NodeId>& replicas = range.replicas.all;
   consensus::Quorum::Nodes asked = 0;
@@ -60,7 +61,7 @@ void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& ra
     const bool waits = i < replicas.size() && slow != slow_until_.end() && now < slow->second;
     if (waits || !quorum.gets_closer_with(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
     const auto answered = [this, call, round = call->round](const Note& answer, const Source& source) {
-      if (call->round == round) on_read(call, answer, source);
+      if (call->round == round) on_read_answer(call, answer, source);
     };
     if (!exchange_.ask(node, request, answered)) continue;
     asked |= bit;
@@ -75,7 +76,7 @@ void QuorumCoordinator::ask_readers(const CallPointer& call, ConvergentRange& ra
   if (!std::exchange(speculating_, true)) loop_.run_after(patience, [this] { hedge_slow_reads(); });
 }
 
-void QuorumCoordinator::on_read(const CallPointer& call, const Note& answer, const Source& source) {
+void QuorumCoordinator::on_read_answer(const CallPointer& call, const Note& answer, const Source& source) {
   --call->outstanding;
   if (!answer.refused()) call->answered.push_back(source.node);
   if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
@@ -94,7 +95,7 @@ void QuorumCoordinator::hedge_slow_reads() {
       if (std::ranges::count(call->answered, node) == 0) slow_until_[node] = now + kSlowFor;
     }
     const size_t before = call->asked.size();
-    ask_readers(call, *range, true);
+    send_read_requests(call, *range, true);
     if (call->asked.size() > before) metrics_.speculative_reads.add_owned();
   }
   speculating_ = !speculations_.empty();

@@ -22,7 +22,7 @@ KeyContext QuorumCoordinator::context_of(Call& call, const ConvergentRange& rang
           host_.import_of(range.keyspace)};
 }
 
-void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range) {
+void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range) {
   call->begin(Call::Phase::kWriting);
   call->evaluated = false;
   call->outstanding = 1;
@@ -32,11 +32,11 @@ void QuorumCoordinator::evaluate(const CallPointer& call, ConvergentRange& range
       [this, call, round = call->round](std::string_view own) {
         return call->round == round ? apply_to_local_row(call, own) : std::nullopt;
       },
-      [this, call, round = call->round](std::string_view error) { on_stored(call, round, error); }, call->writer,
-      call->trace());
+      [this, call, round = call->round](std::string_view error) { on_local_write_done(call, round, error); },
+      call->writer, call->trace());
 }
 
-bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range) const {
+bool QuorumCoordinator::may_edit_local_row(const Call& call, const ConvergentRange& range) const {
   return range.replicas.epoch == call.epoch && range.coordinates() &&
          std::ranges::all_of(call.others, [&](const auto& other) { return range.accepts_rows_from(other.first); });
 }
@@ -45,15 +45,17 @@ bool QuorumCoordinator::may_edit(const Call& call, const ConvergentRange& range)
 // the background.
 std::optional<std::string> QuorumCoordinator::apply_to_local_row(const CallPointer& call, std::string_view own) {
   const ConvergentRange& range = *ranges_.find(call->range);
-  if (!may_edit(*call, range)) return std::nullopt;
+  if (!may_edit_local_row(*call, range)) return std::nullopt;
   if (!is_large(*call, range, own))
-    return apply_result(call, own, run_on_rows(call->command.call(argv_), own, call->others, context_of(*call, range)));
-  if (admit_large(call)) begin_soon(call);
+    return record_result_and_replicate(
+        call, own, merge_rows_and_run_command(call->command.call(argv_), own, call->others, context_of(*call, range)));
+  if (admit_or_queue_large_call(call)) schedule_call_restart(call);
   return std::nullopt;
 }
 
 // Sends the new row to the other replicas at once, so that their disk writes overlap with the local one.
-std::optional<std::string> QuorumCoordinator::apply_result(const CallPointer& call, std::string_view own, KeyRun run) {
+std::optional<std::string> QuorumCoordinator::record_result_and_replicate(const CallPointer& call, std::string_view own,
+                                                                          KeyRun run) {
   ConvergentRange& range = *ranges_.find(call->range);
   call->reply = std::move(run.reply);
   call->evaluated = true;
@@ -64,7 +66,7 @@ std::optional<std::string> QuorumCoordinator::apply_result(const CallPointer& ca
     metrics_.read_repairs.add_owned();
     ++counters_of(call->range).repairs;
     for (const auto& [source, row] : call->others) {
-      ranges_.record(range.id, {EventKind::kReadRepair, source.node});
+      ranges_.record_protocol_event(range.id, {EventKind::kReadRepair, source.node});
       trace(*call, {EventKind::kReadRepair, source.node});
     }
   }
@@ -79,7 +81,8 @@ void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& rang
   request.trace = call->trace();
   call->asked = {exchange_.self()};
   for (const NodeId node : range.replicas.all) {
-    if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0) send_to(call, node, node, request);
+    if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0)
+      send_row_to_replica(call, node, node, request);
   }
   const consensus::Quorum quorum = ranges_.quorum(range, call->level(), false);
   if (!quorum.met_by(bit_of(range.replicas, exchange_.self()))) metrics_.rounds.add_owned();
@@ -91,12 +94,13 @@ void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& rang
   for (const NodeId node : range.replicas.all) {
     if (hint_holders.empty() || !quorum.gets_closer_with(helped, bit_of(range.replicas, node))) continue;
     helped |= bit_of(range.replicas, node);
-    send_to(call, hint_holders.back(), node, request);
+    send_row_to_replica(call, hint_holders.back(), node, request);
     hint_holders.pop_back();
   }
 }
 
-void QuorumCoordinator::send_to(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request) {
+void QuorumCoordinator::send_row_to_replica(const CallPointer& call, NodeId receiver, NodeId replica,
+                                            const Note& request) {
   const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
     if (answer.refused()) record_missed_write(*call, replica);
     if (call->round != round) return;
@@ -127,7 +131,7 @@ void QuorumCoordinator::record_missed_write(const Call& call, NodeId replica) {
   trace(call, {EventKind::kHintNoted, replica});
 }
 
-void QuorumCoordinator::on_stored(const CallPointer& call, uint64_t round, std::string_view error) {
+void QuorumCoordinator::on_local_write_done(const CallPointer& call, uint64_t round, std::string_view error) {
   if (call->round != round) return;
   --call->outstanding;
   if (!call->evaluated) {
@@ -174,7 +178,7 @@ void QuorumCoordinator::replicate_again(const CallPointer& call) {
         replicate(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {
-        on_stored(call, round, call->asked.empty() ? "-" : error);
+        on_local_write_done(call, round, call->asked.empty() ? "-" : error);
       });
 }
 

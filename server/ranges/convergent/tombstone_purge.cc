@@ -157,7 +157,7 @@ void TombstonePurge::execute_purge_request(const Note& request, const Source& so
   if (request.kind == Note::Kind::kFence) return done(handoff_.certainly_none_stored(*range), {});
   if (!range->coordinates()) return done(false, {});
   request.kind == Note::Kind::kBury ? merge_tombstones(*range, std::move(*rows), source, std::move(done))
-                                    : remove(*range, std::move(*rows), std::move(done));
+                                    : delete_tombstones(*range, std::move(*rows), std::move(done));
 }
 
 // Every replica checks by its own clock that the rows have expired, so one fast clock cannot delete a key.
@@ -167,7 +167,7 @@ void TombstonePurge::merge_tombstones(ConvergentRange& range, KeyRows rows, cons
             [done = std::move(done)](bool ok, const MergedRows& merged) mutable { done(ok, merged.richer); });
 }
 
-void TombstonePurge::remove(ConvergentRange& range, KeyRows rows, Served done) {
+void TombstonePurge::delete_tombstones(ConvergentRange& range, KeyRows rows, Served done) {
   for (const auto& [key, row] : rows)
     exchange_.purged().observe(decode_row(row).value_or(consensus::Versioned()).newest());
   range.copy->persist_purge_epoch(range.replicas.epoch, [this, &range, rows = std::move(rows),

@@ -48,7 +48,7 @@ class TombstonePurge : DataPlanePart {
   void end(const SweepPointer& sweep, bool ok);
   void execute_purge_request(const Note& request, const Source& source, Served done);
   void merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
-  void remove(ConvergentRange& range, KeyRows rows, Served done);
+  void delete_tombstones(ConvergentRange& range, KeyRows rows, Served done);
   bool is_tombstone_now(std::string_view row) const;
 
   PeerExchange& exchange_;

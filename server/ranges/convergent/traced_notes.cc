@@ -14,19 +14,19 @@ const char* answer_text(Note::Kind request, Note::Kind answer) {
 
 }  // namespace
 
-void TracedNotes::sending_request(NodeId to, const Note& request) const {
+void TracedNotes::trace_outgoing_request(NodeId to, const Note& request) const {
   const TraceStepKind kind = request.kind == Note::Kind::kRead ? TraceStepKind::kReplicaAsked : TraceStepKind::kRowSent;
   loop_.traces().add(request.trace, request.range, {kind, to}, message_id(TracedMessage::kNote, request.id));
 }
 
-void TracedNotes::arrived(NodeId from, const Note& note) {
+void TracedNotes::trace_arrival(NodeId from, const Note& note) {
   const char* noun = note.is_answer() ? "the answer" : note.kind == Note::Kind::kRead ? "the question" : "the row";
   loop_.traces().add_arrival(note.trace, note.range, from, noun,
                              message_id(note.is_answer() ? TracedMessage::kNoteAnswer : TracedMessage::kNote, note.id));
   if (!note.is_answer()) served_[{from, note.id}] = {.kind = note.kind, .range = note.range, .trace = note.trace};
 }
 
-void TracedNotes::sending_answer(NodeId to, Note& answer) {
+void TracedNotes::trace_outgoing_answer(NodeId to, Note& answer) {
   const auto served = served_.extract({to, answer.id});
   if (!served) return;
   const Note& request = served.mapped();

@@ -15,10 +15,10 @@ class TracedNotes {
   explicit TracedNotes(const Loop& loop) : loop_(loop) {}
 
   // These two functions require a note with a trace.
-  void sending_request(NodeId to, const Note& request) const;
-  void arrived(NodeId from, const Note& note);
+  void trace_outgoing_request(NodeId to, const Note& request) const;
+  void trace_arrival(NodeId from, const Note& note);
   bool owes_answers() const { return !served_.empty(); }
-  void sending_answer(NodeId to, Note& answer);  // Gives the answer the trace of its request, if that has one.
+  void trace_outgoing_answer(NodeId to, Note& answer);  // Gives the answer the trace of its request, if that has one.
 
  private:
   const Loop& loop_;

@@ -87,7 +87,7 @@ bool FeedQueue::maintains_stream() const {
          (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
 }
 
-void FeedQueue::capture(Notices& notices) {
+void FeedQueue::extract_feed_events(Notices& notices) {
   const auto is_for_feed = [](const Notice& notice) {
     return notice.kind == Notice::Kind::kFeedEvent || notice.kind == Notice::Kind::kFeedGap;
   };
@@ -121,7 +121,7 @@ void FeedQueue::add(const Notice& notice) {
 }
 
 void FeedQueue::append_captured_events(std::string& payload) {
-  const std::string prefix = feeds::queue_rows(replica_.shape.keyspace_id, feed_.id, own_);
+  const std::string prefix = feeds::queue_row_prefix(replica_.shape.keyspace_id, feed_.id, own_);
   const uint64_t now_ms = time_ms();
   const bool was_empty = oldest_ms_ == 0;
   if (was_empty) {
@@ -147,7 +147,7 @@ void FeedQueue::append_captured_events(std::string& payload) {
   sealed_ = replica_.core().last_index().next();
   uint64_t number = sealed_.value << kRowOfEntryBits;
   for (const std::string& events : std::exchange(open_rows_, {})) {
-    const std::string value = feeds::row_head(drops ? oldest_ms_ : now_ms) + events;
+    const std::string value = feeds::feed_row_header(drops ? oldest_ms_ : now_ms) + events;
     if (CAIRN_PLANTED("feed-publishes-before-commit") && was_empty && next_page.empty()) {
       put_varint(next_page = "\1", number);
       put_bytes(next_page, value);
@@ -166,7 +166,7 @@ void FeedQueue::append_captured_events(std::string& payload) {
 
 bool FeedQueue::sync_stored_state(bool hands_over) {
   follow();
-  if (stored_ == Stored::kUnknown) load();
+  if (stored_ == Stored::kUnknown) load_stored_state();
   if (stored_ < Stored::kOutdated) return false;
   if (replica_.succession.is_unsettled && !has_failover_gap_) add_gap_if_failover();
   const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
@@ -178,7 +178,7 @@ bool FeedQueue::sync_stored_state(bool hands_over) {
   const uint64_t drift_max = troubles_[0].error.empty() ? replica_.options.feed_queue_bytes_max / kSavedShare : 0;
   if (stored_ == Stored::kOutdated || is_erased_ || has_other_flags ||
       (drift > drift_max && replica_.admission.has_room()))
-    save();
+    write_state_to_batch();
   return true;
 }
 
@@ -203,14 +203,14 @@ void FeedQueue::recount_inherited_bytes() {
   for (const Queue& queue : queues_) inherited_bytes_ += queue.bytes;
 }
 
-void FeedQueue::load() {
+void FeedQueue::load_stored_state() {
   stored_ = Stored::kLoading;
   storage::FetchRequest request;
-  request.rows = {feeds::state_row(replica_.shape.keyspace_id, own_.anchor), std::string(kLastStateRow)};
+  request.rows = {feeds::feed_state_row_key(replica_.shape.keyspace_id, own_.anchor), std::string(kLastStateRow)};
   replica_.tablet.fetch(std::move(request), life_.guard([this, id = feed_.id](Result<storage::FetchResult> result) {
     if (id != feed_.id || stored_ != Stored::kLoading) return;
     stored_ = Stored::kUnknown;
-    if (!result) return note_outcome(false, to_string(result.error()));
+    if (!result) return record_or_clear_error(false, to_string(result.error()));
     const std::string first = result->rows[0].value_or(""), last = result->rows[1].value_or("");
     queues_ = {{own_}};
     saved_bytes_ = 0;
@@ -244,9 +244,9 @@ void FeedQueue::merge_stored_state(std::string_view row) {
     const uint64_t bytes = in.at_end() ? last_bytes : listed_bytes;
     const bool is_here = shape.holds(sharding::key_slot(queue.anchor), queue.anchor);
     if (is_here && in.at_end() && queue.anchor != own_.anchor)
-      void_prefixes_.push_back(feeds::state_row(shape.keyspace_id, queue.anchor));
+      void_prefixes_.push_back(feeds::feed_state_row_key(shape.keyspace_id, queue.anchor));
     if (id != feed_.id) {
-      if (is_here) void_prefixes_.push_back(feeds::queue_rows(shape.keyspace_id, id, queue));
+      if (is_here) void_prefixes_.push_back(feeds::queue_row_prefix(shape.keyspace_id, id, queue));
     } else if (queue == own_) {
       saved_bytes_ = bytes;
     } else if (std::ranges::count(queues_, queue, &Queue::name) == 0) {
@@ -269,21 +269,21 @@ std::string FeedQueue::encode_state() const {
   return row;
 }
 
-void FeedQueue::save() {
+void FeedQueue::write_state_to_batch() {
   stored_ = Stored::kCurrent;
   saved_bytes_ = bytes_;
   saved_inherited_bytes_ = inherited_bytes_;
   is_erased_ = false;
   storage::WriteBatch& batch = pending_.open_batch();
   for (const std::string& prefix : std::exchange(void_prefixes_, {})) batch.remove_prefix(prefix);
-  const std::string first = feeds::state_row(replica_.shape.keyspace_id, own_.anchor);
+  const std::string first = feeds::feed_state_row_key(replica_.shape.keyspace_id, own_.anchor);
   for (const std::string_view row_key : {std::string_view(first), kLastStateRow})
     feed_.is_on() ? batch.put(row_key, encode_state()) : batch.remove(row_key);
 }
 
 // ---- the progress of publishing ----
 
-FeedQueue::Turn FeedQueue::next_turn() const {
+FeedQueue::Turn FeedQueue::next_publish_position() const {
   const feeds::QueueName& queue = queues_.front().name;
   return {feed_.id, queue, queue == own_, replica_.tablet.applied().index, after_, undeleted_};
 }
@@ -314,7 +314,7 @@ bool FeedQueue::record_page_read(const Turn& turn, const feeds::Page& page) {
   return false;
 }
 
-void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string following) {
+void FeedQueue::on_page_published(const Turn& turn, const feeds::Page& page, std::string following) {
   if (!matches_position(turn)) return;
   if (const auto next = feeds::Page::decode(following)) {
     undeleted_.clear();
@@ -333,7 +333,7 @@ void FeedQueue::published(const Turn& turn, const feeds::Page& page, std::string
   replica_.touch();  // Lets throttled writes continue.
 }
 
-void FeedQueue::note_outcome(bool of_maintenance, std::string_view error) {
+void FeedQueue::record_or_clear_error(bool of_maintenance, std::string_view error) {
   Trouble& trouble = troubles_.at(of_maintenance ? 1 : 0);
   trouble = {std::string(error), error.empty() ? kNever : std::min(trouble.since, replica_.loop.now())};
   if (of_maintenance || error.empty()) return;

@@ -54,7 +54,7 @@ class FeedQueue {
   bool has_current_settings() const;  // False: the feed's settings have changed, and follow() must be called.
   void follow();  // Takes the feed of the range's descriptor, and wakes the publisher if that has changed.
   // Takes the feed's events out of the notices of a command whose effects are in the next log entry.
-  void capture(Notices& notices);
+  void extract_feed_events(Notices& notices);
   size_t open_bytes() const { return open_bytes_; }  // append_captured_events() adds at most this many bytes.
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
   void append_captured_events(std::string& payload);
@@ -72,14 +72,14 @@ class FeedQueue {
   void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
-  Turn next_turn() const;  // Requires: sync_stored_state() has returned true, and the feed is on.
+  Turn next_publish_position() const;  // Requires: sync_stored_state() has returned true, and the feed is on.
   // Reports the page that was read. False: nothing is left to publish.
   bool record_page_read(const Turn& turn, const feeds::Page& page);
   // Reports that `page` is in the stream. `following` is the next page, if it was read meanwhile.
-  void published(const Turn& turn, const feeds::Page& page, std::string following);
+  void on_page_published(const Turn& turn, const feeds::Page& page, std::string following);
   // Records the result of a step. `error` is empty after a success. Publishing and stream maintenance fail
   // independently.
-  void note_outcome(bool of_maintenance, std::string_view error);
+  void record_or_clear_error(bool of_maintenance, std::string_view error);
   // Whether this range creates and trims the stream, as the keyspace's first range does.
   bool maintains_stream() const;
   Facts facts() const;
@@ -112,10 +112,10 @@ class FeedQueue {
   void add_gap_if_failover();
   void recount_inherited_bytes();
   bool matches_position(const Turn& turn) const;
-  void load();
+  void load_stored_state();
   void merge_stored_state(std::string_view row);
   std::string encode_state() const;
-  void save();
+  void write_state_to_batch();
 
   ReplicaState& replica_;
   PendingEffects& pending_;
@@ -130,7 +130,8 @@ class FeedQueue {
   enum class Stored : uint8_t { kUnknown, kLoading, kOutdated, kCurrent };
   Stored stored_ = Stored::kUnknown;
   std::vector<Queue> queues_;
-  std::vector<std::string> void_prefixes_;  // The next save() deletes these rows of earlier feeds and ranges.
+  std::vector<std::string>
+      void_prefixes_;  // The next write_state_to_batch() deletes these rows of earlier feeds and ranges.
   // The size of the range's own queue, now and as last saved. A new leader starts from the saved size.
   uint64_t bytes_ = 0, saved_bytes_ = 0;
   uint64_t inherited_bytes_ = 0, saved_inherited_bytes_ = 0;  // The size of the other queues.

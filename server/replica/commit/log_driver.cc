@@ -24,8 +24,8 @@ storage::LogEntry to_storage_entry(const consensus::Entry& entry) {
     const auto* append = std::get_if<consensus::AppendOp>(&op);
     const auto* slot = std::get_if<consensus::PutSlotOp>(&op);
     if (append != nullptr || slot != nullptr)
-      replica.traces.entries().written(replica.range, append != nullptr ? append->entry : slot->entry,
-                                       out.writes_up_to);
+      replica.traces.entries().on_entry_written(replica.range, append != nullptr ? append->entry : slot->entry,
+                                                out.writes_up_to);
   }
 }
 }  // namespace
@@ -70,7 +70,7 @@ void LogDriver::send(NodeId to, const consensus::Message& message) const {
   replica_.host.send(to, replica_.range, replica_.id, {}, message);
 }
 
-void LogDriver::write(const consensus::Output& out) {
+void LogDriver::write_to_shared_log(const consensus::Output& out) {
   storage::SharedLog& log = replica_.host.log();
   for (const consensus::LogOp& op : out.writes) {
     if (const auto* append = std::get_if<consensus::AppendOp>(&op)) {
@@ -144,7 +144,7 @@ void LogDriver::process_core_output() {
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
     if (out.status_changed) owner_.core_changed();
     for (const consensus::Envelope& envelope : out.send_now) send(envelope.to, envelope.message);
-    write(out);
+    write_to_shared_log(out);
     for (consensus::GatedMessage& gated : out.send_after) {
       if (gated.gate <= durable_seq_) {
         send_or_delay_ack(std::move(gated.envelope));
@@ -155,7 +155,7 @@ void LogDriver::process_core_output() {
       }
     }
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-      traced.committed(replica_.range, out.committed);
+      traced.on_entries_committed(replica_.range, out.committed);
     owner_.committed(out.committed);
     for (const consensus::ReadReady& ready : out.reads) owner_.read_ready(ready);
     for (const consensus::NeedSnapshot& need : out.need_snapshot) replica_.host.need_snapshot(replica_.self, need);
@@ -188,7 +188,7 @@ void LogDriver::durable(LogPosition position) {
   if (reached == durable_seq_) return;
   durable_seq_ = reached;
   if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-    traced.durable(replica_.range, reached);
+    traced.on_log_durable(replica_.range, reached);
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
     send_or_delay_ack(std::move(gated_.front().envelope));
     gated_.pop_front();

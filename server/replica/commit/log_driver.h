@@ -68,7 +68,7 @@ class LogDriver {
   Instant next_deadline() const { return std::min(core_->next_deadline(), paused_reply_ ? pause_until_ : kNever); }
 
  private:
-  void write(const consensus::Output& out);
+  void write_to_shared_log(const consensus::Output& out);
   void send(NodeId to, const consensus::Message& message) const;
   void send_or_delay_ack(consensus::Envelope envelope);
   void send_delayed_ack();

@@ -177,7 +177,7 @@ void ProposalBatcher::reply_from_receipt(const CommandCall& call, const Receipt&
 
 void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
-  if (!notices.empty()) feed_.capture(notices);
+  if (!notices.empty()) feed_.extract_feed_events(notices);
   if (!notices.empty()) send_script_stats(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
     add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
@@ -215,14 +215,14 @@ bool ProposalBatcher::must_wait_for_log(size_t bytes) const {
 void ProposalBatcher::propose_open(Task when_applied) {
   if (when_applied) after(evaluator_.pending().batch_number(), std::move(when_applied));
   if (!has_open() || life_.over() || must_wait_for_log(open_bytes())) return;
-  if (!append(evaluator_.pending().take_batch())) refused_();
+  if (!append_batch_to_log(evaluator_.pending().take_batch())) refused_();
   replica_.log.process_core_output();
 }
 
-void ProposalBatcher::propose_time() {
+void ProposalBatcher::propose_timestamp_entry() {
   if (newest() != 0 || life_.over() || !replica_.core().may_propose()) return;
   evaluator_.pending().open_batch();
-  if (!append(evaluator_.pending().take_batch())) refused_();
+  if (!append_batch_to_log(evaluator_.pending().take_batch())) refused_();
   replica_.log.process_core_output();
 }
 
@@ -234,12 +234,12 @@ void ProposalBatcher::propose(const CommandCall& call, std::string payload, Repl
   CAIRN_ASSERT(!in_log && !has_open());
   if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
   if (call.target.trace != 0) trace_next_entry(replica_, call.target.trace);
-  in_log = append(std::move(payload));
+  in_log = append_batch_to_log(std::move(payload));
   in_log ? gate_.hold_until_applied(call, std::move(reply)) : refused_();
   replica_.log.process_core_output();
 }
 
-bool ProposalBatcher::append(std::string payload) {
+bool ProposalBatcher::append_batch_to_log(std::string payload) {
   if (feed_.open_bytes() != 0) feed_.append_captured_events(payload);
   const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
   // A request for a receipt proves that the cluster level supports receipts, even if this node has not learned that
@@ -257,25 +257,25 @@ bool ProposalBatcher::append(std::string payload) {
       replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
   if (!index) return false;
   if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-    traced.proposed(replica_.range, replica_.leaderships, term, *index);
+    traced.on_entry_proposed(replica_.range, replica_.leaderships, term, *index);
   replica_.write_receipts.proposed(*index, std::move(receipts));
   closed_round_ = replica_.last_round;
   pending_.push_back({evaluator_.pending().proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
   replica_.metrics.pending_bytes += bytes;
-  gate_.proposed(pending_.back().number, *index, now, answerable ? term : Term());
+  gate_.on_batch_proposed(pending_.back().number, *index, now, answerable ? term : Term());
   replica_.metrics.entries_proposed.add_owned();
   return true;
 }
 
 // The replies need not wait until the entry is applied, for its effects are in the overlay.
-void ProposalBatcher::committed(LogIndex index) {
+void ProposalBatcher::on_entry_committed(LogIndex index) {
   if (!is_first(pending_, index)) return;
   unapplied_.push_back(pending_.front());
-  commit_oldest();
+  mark_oldest_batch_committed();
 }
 
-void ProposalBatcher::commit_oldest() {
+void ProposalBatcher::mark_oldest_batch_committed() {
   const Proposed batch = pending_.front();
   pending_.pop_front();
   CAIRN_ASSERT(batch.number == done_ + 1);
@@ -291,7 +291,7 @@ void ProposalBatcher::commit_oldest() {
   CAIRN_ASSERT(pending_bytes_ >= batch.bytes);
   pending_bytes_ -= batch.bytes;
   replica_.metrics.pending_bytes -= batch.bytes;
-  gate_.committed(now);
+  gate_.on_batch_committed(now);
 }
 
 void ProposalBatcher::applied(LogIndex index, size_t end) {
@@ -301,9 +301,9 @@ void ProposalBatcher::applied(LogIndex index, size_t end) {
   CAIRN_ASSERT(batch > applied_);
   evaluator_.pending().applied({batch, end});
   if (end != SIZE_MAX) return;
-  waited ? unapplied_.pop_front() : commit_oldest();
+  waited ? unapplied_.pop_front() : mark_oldest_batch_committed();
   applied_ = batch;
-  if (!life_.over()) gate_.applied(batch);
+  if (!life_.over()) gate_.on_batch_applied(batch);
   while (!life_.over() && !after_.empty() && after_.begin()->first <= applied_)
     after_.extract(after_.begin()).mapped()();
 }

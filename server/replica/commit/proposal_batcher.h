@@ -63,7 +63,7 @@ class ProposalBatcher {
   bool must_wait_for_log(size_t bytes) const;
   void propose_open(Task when_applied = {});  // Proposes the open batch, unless it is empty or has to wait.
   // Proposes an entry without effects that tells the replicas the time, unless another entry is on its way.
-  void propose_time();
+  void propose_timestamp_entry();
   // Whether effects may still enter the log that were evaluated while the import `evaluated_under` (or none) was
   // active. Background commands and transactions must check this, because an import may have begun or ended since.
   bool is_import_fence_unchanged(uint64_t evaluated_under) const;
@@ -71,7 +71,7 @@ class ProposalBatcher {
   // them, before any reply leaves. Requires: the open batch is empty.
   void propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);
 
-  void committed(LogIndex index);
+  void on_entry_committed(LogIndex index);
   // The tablet has the entry up to byte `end` of its payload. SIZE_MAX: it has the whole entry.
   void applied(LogIndex index, size_t end);
   void round_done(uint64_t round);
@@ -104,8 +104,8 @@ class ProposalBatcher {
   bool is_first(const LazyQueue<Proposed>& batches, LogIndex index) const {
     return !life_.over() && !batches.empty() && batches.front().index == index;
   }
-  bool append(std::string payload);  // False: the payload is certainly not in the log.
-  void commit_oldest();
+  bool append_batch_to_log(std::string payload);  // False: the payload is certainly not in the log.
+  void mark_oldest_batch_committed();
   uint64_t record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices);
   // Queues messages and invalidations. They are never sent before those that were queued earlier.
   const HeldNotices& add_notices(HeldNotices held);

@@ -98,7 +98,7 @@ void ReplyGate::hold_until_applied(const CommandCall& call, Reply reply) {
   proposed_.back().after_applied.push_back(std::move(reply));
 }
 
-void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now, Term term) {
+void ReplyGate::on_batch_proposed(uint64_t batch, LogIndex index, Instant now, Term term) {
   CAIRN_ASSERT(proposed_.empty() || (batch == proposed_.back().number + 1 && index > proposed_.back().index));
   last_replies_ = std::min(open_.size(), kExpectedRepliesMax);
   proposed_.push_back({batch, index, now, std::exchange(open_, {})});
@@ -106,7 +106,7 @@ void ReplyGate::proposed(uint64_t batch, LogIndex index, Instant now, Term term)
   proposed_.back().commands = std::exchange(commands_, std::exchange(spare_, {}));
 }
 
-void ReplyGate::committed(Instant now) {
+void ReplyGate::on_batch_committed(Instant now) {
   CAIRN_ASSERT(!proposed_.empty());
   Batch batch = std::move(proposed_.front());
   proposed_.pop_front();
@@ -118,11 +118,11 @@ void ReplyGate::committed(Instant now) {
   release_confirmed_reads(now);
 }
 
-void ReplyGate::applied(uint64_t batch) {
+void ReplyGate::on_batch_applied(uint64_t batch) {
   if (unapplied_.empty() || unapplied_.front().number != batch) return;
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
-  if (CAIRN_PLANTED("long-write-skips-gate")) return send_reply(done.replies.front());
+  if (CAIRN_PLANTED("long-write-skips-gate")) return send_or_hold_reply(done.replies.front());
   // Restart the timeout, because a large entry takes long on the remaining replicas too.
   done.since = replica_.loop.now();
   release_committed(std::move(done));
@@ -150,10 +150,10 @@ void ReplyGate::release_committed(Batch batch, Instant now) {
     extract_replies_if(batch, kept.replies, [&](const Reply& reply) { return lacks_replicas(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
   }
-  for (Reply& reply : batch.replies) send_reply(reply, now);
+  for (Reply& reply : batch.replies) send_or_hold_reply(reply, now);
 }
 
-void ReplyGate::send_reply(Reply& reply, Instant now) {
+void ReplyGate::send_or_hold_reply(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
   CAIRN_ASSERT_MSG(reply.target.replied_at == 0, "a reply leaves twice");
   reply.target.replied_at = now;
@@ -166,7 +166,7 @@ void ReplyGate::release_confirmed_reads(Instant now) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
     replica_.metrics.reads_by_index.add_owned(replies.size());
-    for (Reply& reply : replies) send_reply(reply, now);
+    for (Reply& reply : replies) send_or_hold_reply(reply, now);
   }
 }
 
@@ -191,10 +191,10 @@ void ReplyGate::release_durable_writes() {
   if (replica_.has_lease(replica_.loop.now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
-  for (Reply& reply : leaving) send_reply(reply);
+  for (Reply& reply : leaving) send_or_hold_reply(reply);
 }
 
-void ReplyGate::expire() {
+void ReplyGate::fail_timed_out_replies() {
   const Instant now = replica_.loop.now();
   std::vector<Reply> late;
   for (auto* batches : {&short_, &proposed_}) {
@@ -327,7 +327,7 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
 
 // Reroutes commands before it sends replies. A reply may trigger the next command of its connection, which must queue
 // behind the earlier ones.
-void ReplyGate::answer(Leftovers& left) {
+void ReplyGate::reroute_or_fail_leftovers(Leftovers& left) {
   std::ranges::stable_sort(left.again, {}, &Unfinished::order);
   std::vector<std::string_view> argv;
   for (Unfinished& unfinished : left.again) {
@@ -335,7 +335,7 @@ void ReplyGate::answer(Leftovers& left) {
     unfinished.doubt ? replica_.replies.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
                      : replica_.replies.redispatch(call, replica_.range);
   }
-  for (Reply& reply : left.done) send_reply(reply);
+  for (Reply& reply : left.done) send_or_hold_reply(reply);
   for (const ReplyTarget& target : left.unknown) {
     if (!target.wants_receipt) replica_.metrics.indeterminate.add_owned();
     replica_.replies.deliver(target, kIndeterminate);

@@ -140,7 +140,7 @@ class ReplyGate {
   void set_rule(const AckGate& rule);
   const AckGate& rule() const { return rule_; }
   // True once a durability or consistency other than the default was used. Only then do release_durable_writes() and
-  // expire() have work.
+  // fail_timed_out_replies() have work.
   bool has_custom_durability() const { return watchful_; }
   void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
@@ -156,7 +156,7 @@ class ReplyGate {
   // leave.
   void add_committed(Reply reply, LogIndex index);
   // Keeps the reply of a long command whose batch was just proposed. Other commands cannot read its writes until they
-  // are applied, so the reply also waits for applied().
+  // are applied, so the reply also waits for on_batch_applied().
   void hold_until_applied(const CommandCall& call, Reply reply);
   // True: the durability is so weak that a read which has seen this uncommitted batch need not wait for its commit.
   bool may_show(uint64_t batch, Consistency level) const {
@@ -164,9 +164,9 @@ class ReplyGate {
   }
 
   // The open batch has become the log entry `index`. `term` is described at Batch::term.
-  void proposed(uint64_t batch, LogIndex index, Instant now, Term term);
-  void committed(Instant now);   // The oldest proposed batch has committed.
-  void applied(uint64_t batch);  // The tablet has all effects of the batch.
+  void on_batch_proposed(uint64_t batch, LogIndex index, Instant now, Term term);
+  void on_batch_committed(Instant now);   // The oldest proposed batch has committed.
+  void on_batch_applied(uint64_t batch);  // The tablet has all effects of the batch.
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
@@ -174,7 +174,7 @@ class ReplyGate {
       Instant now = 0);  // Delivers the replies for which a majority has confirmed this leadership.
 
   void release_durable_writes();  // Delivers the replies that have reached their durability.
-  void expire();                  // Answers with an error the writes that have not reached their durability in time.
+  void fail_timed_out_replies();  // Answers with an error the writes that have not reached their durability in time.
   bool holds_writes() const { return !proposed_.empty() || !short_.empty(); }
   bool awaits_more_replicas() const;  // True: some write needs more replicas than its commit does.
   // The newest entry that a reply or a read may have shown. With a weak durability it may not be committed yet.
@@ -184,7 +184,8 @@ class ReplyGate {
   // Takes the waiting replies out of the gate. With `same_term` this node continues leading, so the replies of
   // committed writes stay until those have their copies.
   Leftovers end_leadership(bool same_term);
-  void answer(Leftovers& left);  // Hands on the commands that run again, and then answers all others.
+  void reroute_or_fail_leftovers(
+      Leftovers& left);  // Hands on the commands that run again, and then answers all others.
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
@@ -193,7 +194,7 @@ class ReplyGate {
     LogIndex index = {};
     Instant since = 0;  // The time limit for the durability counts from this moment.
     std::vector<Reply> replies = {};
-    std::vector<Reply> after_applied = {};  // The reply of a long command, which also waits for applied().
+    std::vector<Reply> after_applied = {};  // The reply of a long command, which also waits for on_batch_applied().
     // The writes whose replies have left before the commit: their connections and their order of arrival.
     std::vector<std::pair<Connection, uint64_t>> answered = {};
     size_t modes_reached =
@@ -215,7 +216,7 @@ class ReplyGate {
   template <class Test>
   static void extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test leaves);
   void release_committed(Batch batch, Instant now = 0);
-  void send_reply(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
+  void send_or_hold_reply(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
   static void copy_commands_into_replies(std::vector<Reply>& replies, RetryableCommands& commands);
   void classify_uncommitted(Leftovers& left);
   static void classify_write(Reply& write, Batch& batch, Leftovers& left);
@@ -237,7 +238,7 @@ class ReplyGate {
   RetryableCommands spare_;     // The emptied buffers of a committed batch, for the next batch.
   size_t last_replies_ = 0;     // How many replies the previous batch had. open_ reserves room for as many.
   LazyQueue<Batch> proposed_;
-  LazyQueue<Batch> unapplied_;  // Committed batches whose reply waits for applied().
+  LazyQueue<Batch> unapplied_;  // Committed batches whose reply waits for on_batch_applied().
   LazyQueue<Batch> short_;      // Committed batches whose replies wait for more replicas.
   // The replies that wait only for a check of leadership (read round), by the number of that check.
   std::map<uint64_t, std::vector<Reply>> rounds_;

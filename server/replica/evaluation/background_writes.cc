@@ -55,7 +55,7 @@ BackgroundWrites::Write& BackgroundWrites::write_of(const Overlay::SortedRow& ro
   return const_cast<Write&>(static_cast<const Write&>(*row.newest));
 }
 
-void BackgroundWrites::fill(Write& write, const storage::Op& op) {
+void BackgroundWrites::copy_operation_into(Write& write, const storage::Op& op) {
   auto bytes = std::make_unique_for_overwrite<char[]>(op.key.size() + op.value.size());
   char* const value = write_raw(bytes.get(), op.key);
   write_raw(value, op.value);
@@ -70,7 +70,7 @@ void BackgroundWrites::fill(Write& write, const storage::Op& op) {
 BackgroundWrites::Write& BackgroundWrites::append(const storage::Op& op) {
   Write& write = writes_.emplace_back();
   write.place = next_place_++;
-  fill(write, op);
+  copy_operation_into(write, op);
   if (is_chunk(op.key)) chunks_end_ = next_place_;
   sorted_bytes_ += kWriteOverhead;
   return write;
@@ -86,11 +86,11 @@ void BackgroundWrites::retire_superseded_write(Write& write) {
 
 void BackgroundWrites::mark_superseded(Write& write) {
   if (std::exchange(write.is_void, true)) return;
-  uncount(write);
+  subtract_from_totals(write);
   void_bytes_ += write.key.size() + write.value.size() + kWriteOverhead;
 }
 
-void BackgroundWrites::uncount(const Write& write) {
+void BackgroundWrites::subtract_from_totals(const Write& write) {
   if (is_row_of_new_version(write.key)) return;
   CAIRN_ASSERT(left_.count > 0 && left_.bytes >= entry_bytes(write.key, write.value));
   left_.bytes -= entry_bytes(write.key, write.value);
@@ -111,8 +111,8 @@ void BackgroundWrites::sort() {
     if (before.is_void) {
       at->newest = &append(op);
     } else {
-      uncount(before);
-      fill(before, op);
+      subtract_from_totals(before);
+      copy_operation_into(before, op);
     }
   }
   unsorted_.reset();

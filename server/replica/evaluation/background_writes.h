@@ -75,8 +75,8 @@ class BackgroundWrites {
   void add(const storage::Op& op);
   void sort();
   Write& append(const storage::Op& op);
-  void fill(Write& write, const storage::Op& op);
-  void uncount(const Write& write);
+  void copy_operation_into(Write& write, const storage::Op& op);
+  void subtract_from_totals(const Write& write);
   void retire_superseded_write(Write& write);
   void mark_superseded(Write& write);
   static Write& write_of(const Overlay::SortedRow& row);

@@ -104,7 +104,7 @@ size_t DetachedCommand::feed_bytes() const {
   return bytes;
 }
 
-void DetachedCommand::step() {
+void DetachedCommand::evaluate_and_prepare_next_piece() {
   if (!std::exchange(evaluated_, true) && !stopped()) evaluate();
   if (!effects_.empty()) piece_ = bulk_.next_piece(*pinned_);
 }
@@ -187,7 +187,7 @@ void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisi
     if (key->starts_with(version)) {
       key->replace(0, version.size(), source);
     } else if (!key->empty()) {  // The bound sorts before or after all rows of the version.
-      *key = *key < version ? std::string(source) : names_under(source).to;
+      *key = *key < version ? std::string(source) : interval_with_prefix(source).to;
     }
   }
   std::string key;

@@ -74,7 +74,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   DetachedCommand(OwnedCommand command, const Facts& facts, const ReplicaOptions& options,
                   std::shared_ptr<storage::PinnedRows> rows, MemoryReservation turn = {});
 
-  // If must_wait() holds after the first step(), the command has no result.
+  // If must_wait() holds after the first evaluate_and_prepare_next_piece(), the command has no result.
   const WorkMemory& counted_memory() const { return memory_; }
   // Returns a new evaluation of the same command on the same rows.
   std::shared_ptr<DetachedCommand> again(MemoryReservation turn) const {
@@ -82,7 +82,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   }
 
   // The first call evaluates the command. Every call prepares the next part of its large result (BulkRows) for the log.
-  void step();
+  void evaluate_and_prepare_next_piece();
   void cancel() { cancelled_ = true; }  // Stops the evaluation early, because nobody will ask for its result.
 
   // Lets TIME advance in a script, which may be waiting for the clock.
@@ -117,7 +117,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   bool stopped() const;
   bool reserve_effect_memory(uint64_t more_bytes = 0);
   std::string_view note_for_indexes(std::string_view row_key, bool is_prefix = false) {
-    if (facts_.range.has_indexes()) index_updater_.note(row_key, is_prefix);
+    if (facts_.range.has_indexes()) index_updater_.note_written_row(row_key, is_prefix);
     return row_key;
   }
   void scan_committed(const storage::RowPage& page, const RowVisit& visit);

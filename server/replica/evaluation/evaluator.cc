@@ -176,7 +176,8 @@ std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
 EvalStatus Evaluator::update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start,
                                      size_t effects_start) {
   storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(effects_start));
-  for (storage::Op op{}; written.next(op);) index_updater_.note(op.key, op.kind == storage::OpKind::kPrefixDelete);
+  for (storage::Op op{}; written.next(op);)
+    index_updater_.note_written_row(op.key, op.kind == storage::OpKind::kPrefixDelete);
   return index_updater_.finish_in_range(spec, reply, reply_start);
 }
 
@@ -198,14 +199,14 @@ KeyNames Evaluator::take_used_keys() {
   return keys;
 }
 
-storage::FetchRequest Evaluator::take_missing(EvaluationState& state) {
+storage::FetchRequest Evaluator::take_fetch_request(EvaluationState& state) {
   state.seed = seed_;
   if (state.rounds == 0) state.applied_batch = pending_.applied_batch();
   if (++state.rounds >= kRoundsInMovingTime) state.now_ms = now_ms_;
   return committed_.take_missing();
 }
 
-uint64_t Evaluator::take_chunks(EvaluationState& state) {
+uint64_t Evaluator::move_wanted_chunks_into(EvaluationState& state) {
   state.seed = seed_;
   uint64_t bytes = 0;
   for (LongString& text : std::exchange(wanted_chunks_, {})) {

@@ -52,8 +52,8 @@ struct EvaluationState {
 struct Evaluation {
   enum class Outcome : uint8_t {
     kReplied,      // The reply is written. With any other outcome the command has left no reply and no effects.
-    kNeedsRows,    // Rows must be fetched from disk. Evaluator::take_missing() names them.
-    kNeedsChunks,  // Long strings must be in the log first. Evaluator::take_chunks() has them.
+    kNeedsRows,    // Rows must be fetched from disk. Evaluator::take_fetch_request() names them.
+    kNeedsChunks,  // Long strings must be in the log first. Evaluator::move_wanted_chunks_into() has them.
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
     kNeedsMemory,  // The memory budget must first grant Evaluator::memory().wanted_bytes().
@@ -119,8 +119,9 @@ class Evaluator final : private RowView, private LeaderDuties {
   WorkMemory& memory() { return memory_; }
   TracedReads& traced_reads() { return committed_.traced(); }  // Begin it just before an evaluation.
   // After an evaluation without a reply, the take function for its outcome prepares `state` for the next evaluation.
-  storage::FetchRequest take_missing(EvaluationState& state);
-  uint64_t take_chunks(EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
+  storage::FetchRequest take_fetch_request(EvaluationState& state);
+  uint64_t move_wanted_chunks_into(
+      EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
   // The keys that the last evaluation has declared with use_key().

@@ -31,7 +31,7 @@ void Intents::forget() {
   removed_.clear();
 }
 
-void Intents::applied(std::string_view operations) {
+void Intents::update_from_applied_writes(std::string_view operations) {
   if (state_ == State::kUnknown || (records_.empty() && !operations.contains(kTransactionRows))) return;
   storage::BatchReader reader(operations);
   for (storage::Op op{}; reader.next(op);) {

@@ -31,7 +31,7 @@ class Intents {
   void end_load(uint64_t load, const std::vector<std::pair<std::string, std::string>>& rows);
   void forget();  // Drops all records, as when a snapshot has replaced the rows.
 
-  void applied(std::string_view operations);
+  void update_from_applied_writes(std::string_view operations);
 
   const Records& records() const { return records_; }
   // True: a prepared transaction may change this row, or a row with this prefix.

@@ -33,36 +33,36 @@ void KeyUses::prefetch(std::string_view key) const { table_->prefetch(hash_of(ke
 void KeyUses::note(const CommandCall& call, bool wrote, const KeyNames& used) const {
   const CommandSpec& spec = *call.spec;
   const Manner manner{call.target.no_touch, wrote};
-  for (const std::string& key : used) note_key(key, manner);
-  if (!is_internal(spec.name) || is_attempt(spec)) return note_command(spec, call.argv, manner);
+  for (const std::string& key : used) record_key_access(key, manner);
+  if (!is_internal(spec.name) || is_attempt(spec)) return record_command_accesses(spec, call.argv, manner);
   if (is_exec(spec)) {
     std::vector<std::string_view> words;
     for (const std::string_view bytes : call.argv.subspan(std::min<size_t>(2, call.argv.size()))) {
       const CommandSpec* queued = read_words(bytes, words) && !words.empty() ? find_command(words[0]) : nullptr;
-      if (queued != nullptr) note_command(*queued, words, manner);
+      if (queued != nullptr) record_command_accesses(*queued, words, manner);
     }
   } else if (spec.step_kind == StepKind::kRead) {  // A transaction across ranges has locked these keys.
-    for (const std::string_view key : TransactionStep::of(call.argv).keys) note_key(key, manner);
+    for (const std::string_view key : TransactionStep::of(call.argv).keys) record_key_access(key, manner);
   } else if ((spec.flags & (kRunsScripts | kFollowsRules)) != 0 && used.empty()) {
-    note_command(spec, call.argv, manner);
+    record_command_accesses(spec, call.argv, manner);
   }
 }
 
-void KeyUses::note_command(const CommandSpec& spec, Argv argv, Manner manner) const {
+void KeyUses::record_command_accesses(const CommandSpec& spec, Argv argv, Manner manner) const {
   if ((spec.flags & kKeepsIdle) != 0 || spec.place == CommandPlace::kHome) return;
-  if ((spec.flags & kRestoresUse) != 0) return manner.wrote ? restore_use(argv) : void();
+  if ((spec.flags & kRestoresUse) != 0) return manner.wrote ? apply_restore_idletime_or_freq(argv) : void();
   if ((spec.flags & kTouches) != 0) manner.no_touch = false;
-  for_each_key(spec, argv, [&](std::string_view key) { note_key(key, manner); });
+  for_each_key(spec, argv, [&](std::string_view key) { record_key_access(key, manner); });
 }
 
 // A new key gets an entry in spite of CLIENT NO-TOUCH. Without one it would look as old as the leadership.
-void KeyUses::note_key(std::string_view key, Manner manner) const {
+void KeyUses::record_key_access(std::string_view key, Manner manner) const {
   const uint64_t hash = hash_of(key);
   if (!manner.no_touch || (manner.wrote && !table_->find(hash))) table_->touch(hash);
 }
 
 // Applies IDLETIME or FREQ of RESTORE. As in Redis, the first counts only under LRU and the second only under LFU.
-void KeyUses::restore_use(Argv argv) const {
+void KeyUses::apply_restore_idletime_or_freq(Argv argv) const {
   constexpr size_t kFirstOption = 4;
   KeyUse use{0, KeyUseTable::kFirstFrequency};
   for (size_t at = kFirstOption; at + 1 < argv.size(); ++at) {

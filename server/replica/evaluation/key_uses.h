@@ -30,9 +30,9 @@ class KeyUses {
   struct Manner {
     bool no_touch = false, wrote = false;
   };
-  void note_command(const CommandSpec& spec, Argv argv, Manner manner) const;
-  void note_key(std::string_view key, Manner manner) const;
-  void restore_use(Argv argv) const;
+  void record_command_accesses(const CommandSpec& spec, Argv argv, Manner manner) const;
+  void record_key_access(std::string_view key, Manner manner) const;
+  void apply_restore_idletime_or_freq(Argv argv) const;
 
   KeyUseTable* table_ = nullptr;
   KeyspaceId keyspace_;

@@ -97,7 +97,7 @@ void CommandQueues::hold(WaitingCommand& waiting, WaitsFor reason) {
   line(reason).push_back(waiting.id);
 }
 
-WaitingCommand* CommandQueues::release(WaitsFor reason) {
+WaitingCommand* CommandQueues::pop_held_command(WaitsFor reason) {
   WaitingCommand* waiting = find(line(reason).front());
   line(reason).pop_front();
   CAIRN_ASSERT(waiting == nullptr || waiting->waits_for == reason);

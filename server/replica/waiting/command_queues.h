@@ -121,7 +121,7 @@ class CommandQueues {
   }
   // Ends the wait of the first command in the queue for `reason`. Null: that command was removed meanwhile. Requires
   // held(reason) > 0.
-  WaitingCommand* release(WaitsFor reason);
+  WaitingCommand* pop_held_command(WaitsFor reason);
   // Moves the first `count` writes that wait for admission behind the others.
   void rotate_held(size_t count);
 

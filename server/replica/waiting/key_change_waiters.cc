@@ -24,7 +24,7 @@ bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
   return true;
 }
 
-void KeyChangeWaiters::changed(std::string_view operations, Instant reserved_until) {
+void KeyChangeWaiters::wake_waiters_of_written_keys(std::string_view operations, Instant reserved_until) {
   storage::BatchReader reader(operations);
   for (storage::Op op{}; !change_waiters_.empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear) expire(kNever);

@@ -30,7 +30,7 @@ class KeyChangeWaiters {
   bool add(const CommandCall& call, Instant until);
   // Wakes the clients whose keys the operations change, and reserves these keys until `reserved_until` unless that is
   // 0.
-  void changed(std::string_view operations, Instant reserved_until);
+  void wake_waiters_of_written_keys(std::string_view operations, Instant reserved_until);
   void expire(Instant now);  // Wakes the clients, and ends the reservations, whose time is over.
   std::vector<Woken> take_woken() { return std::exchange(woken_, {}); }
 

@@ -141,7 +141,7 @@ void WriteReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view r
   while (!proposed_.empty() && proposed_.front().first <= index) proposed_.pop_front();
   if (receipts.empty()) return;
   Decoder in(receipts);
-  note_term(in.number<TermTag>(), index);
+  record_last_index_of_term(in.number<TermTag>(), index);
   const bool whole = for_each_group(in, [&](const EncodedGroup& group) {
     Origin& origin = origins_[group.origin];
     origin.floor = std::max(origin.floor, group.floor);
@@ -162,7 +162,7 @@ void WriteReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view r
   while (bytes_ > kBytesMax) drop_oldest(std::ranges::min_element(origins_, {}, oldest)->second);
 }
 
-void WriteReceipts::note_term(Term term, LogIndex index) {
+void WriteReceipts::record_last_index_of_term(Term term, LogIndex index) {
   last_of_term_[term] = index;
   if (last_of_term_.size() <= kTermsMax) return;
   missed_up_to(last_of_term_.begin()->second);

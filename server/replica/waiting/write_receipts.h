@@ -85,7 +85,7 @@ class WriteReceipts {
 
   void drop_unproposed();
   void drop_oldest(Origin& origin);
-  void note_term(Term term, LogIndex index);
+  void record_last_index_of_term(Term term, LogIndex index);
   bool is_pending(NodeId origin, uint64_t request) const;
 
   LogIndex missed_to_;  // Receipts of entries up to this index may be missing.

@@ -4,7 +4,7 @@
 
 namespace cairn::server {
 
-bool RefusedForwardStreams::refused(const ReplyTarget& target, RangeId range) {
+bool RefusedForwardStreams::is_stream_refused(const ReplyTarget& target, RangeId range) {
   if (refusals_.empty()) return false;
   const auto found = refusals_.find({target.node, target.sequence, range});
   if (found == refusals_.end()) return false;
@@ -16,7 +16,7 @@ bool RefusedForwardStreams::refused(const ReplyTarget& target, RangeId range) {
   return now.life == found->second.life;
 }
 
-void RefusedForwardStreams::refuse(const ReplyTarget& target, RangeId range) {
+void RefusedForwardStreams::mark_stream_refused(const ReplyTarget& target, RangeId range) {
   if (refusals_.size() >= kMax) refusals_.erase(refusals_.begin());
   Refusal& known = refusals_[{target.node, target.sequence, range}];
   known = std::max(known, Refusal{target.id >> kRequestBits, target.epoch});

@@ -19,8 +19,8 @@ inline constexpr int kRequestBits = 40;
 class RefusedForwardStreams {
  public:
   // True: an earlier command of this stream and epoch was refused. Requires: the target's kind is kPeer.
-  bool refused(const ReplyTarget& target, RangeId range);
-  void refuse(const ReplyTarget& target, RangeId range);
+  bool is_stream_refused(const ReplyTarget& target, RangeId range);
+  void mark_stream_refused(const ReplyTarget& target, RangeId range);
   void forget(NodeId node);
 
  private:

@@ -178,7 +178,7 @@ bool Relay::supports_reply_pieces(NodeId node) const {
   return features_.contains(node) && (features_.at(node).second & UnderstandsFrame::kPieces) != 0;
 }
 
-std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const SharedBytes& frame) {
+std::optional<RelayFrame> Relay::unwrap_or_forward_frame(const PeerIdentity& from, const SharedBytes& frame) {
   auto relay = RelayFrame::decode(frame);
   if (!relay || relay->origin.node == node_.identity.node) return std::nullopt;
   if (relay->to == node_.identity.node) {
@@ -186,11 +186,11 @@ std::optional<RelayFrame> Relay::on_relay(const PeerIdentity& from, const Shared
     return relay;
   }
   // Relay only frames that come straight from their origin, which limits a route to one relay.
-  if (relay->origin.node == from.node) pass_on(from.node, *relay, frame);
+  if (relay->origin.node == from.node) forward_to_destination(from.node, *relay, frame);
   return std::nullopt;
 }
 
-void Relay::pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
+void Relay::forward_to_destination(NodeId from, const RelayFrame& relay, const SharedBytes& frame) {
   const bool notices =
       // Notices always use the same channel, to stay in order.
       frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);

@@ -71,7 +71,7 @@ class Relay : DataPlanePart {
       NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
-  std::optional<RelayFrame> on_relay(const PeerIdentity& from, const SharedBytes& frame);
+  std::optional<RelayFrame> unwrap_or_forward_frame(const PeerIdentity& from, const SharedBytes& frame);
   void came_directly(NodeId from) {
     if (!back_through_.empty()) back_through_.erase(from);
   }
@@ -84,7 +84,7 @@ class Relay : DataPlanePart {
   std::string& command_bundle(const ForwardWay& way);
   void announce_features(const ForwardWay& way);
   NodeId choose_relay_node(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
-  void pass_on(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
+  void forward_to_destination(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
   // The optional kinds of frames that each peer understands, with its boot counter at the time when it said so.
   std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;

@@ -11,13 +11,14 @@ void WriteFences::add(const ForwardedCommand& given_up) {
   const auto [at, is_first] = pending_.try_emplace(given_up.range);
   InDoubtWrite& last = at->second;
   if (given_up.request > last.request) last = {given_up.log->term, given_up.log->commit, given_up.request};
-  if (is_first) ask_leader(given_up.range);
+  if (is_first) request_fence_from_leader(given_up.range);
 }
 
-void WriteFences::ask_leader(RangeId range) {
+void WriteFences::request_fence_from_leader(RangeId range) {
   const InDoubtWrite write = pending_.at(range);
   auto done = [this, range, request = write.request](WriteStatus /*finding*/, std::string_view /*reply*/) {
-    if (pending_.at(range).request != request) return ask_leader(range);  // A newer write was given up meanwhile.
+    if (pending_.at(range).request != request)
+      return request_fence_from_leader(range);  // A newer write was given up meanwhile.
     pending_.erase(range);
     on_fenced_();
   };

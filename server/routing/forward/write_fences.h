@@ -26,7 +26,7 @@ class WriteFences {
   bool is_pending(RangeId range) const { return !pending_.empty() && pending_.contains(range); }
 
  private:
-  void ask_leader(RangeId range);
+  void request_fence_from_leader(RangeId range);
 
   ForwardingHost& host_;
   const std::function<void()> on_fenced_;

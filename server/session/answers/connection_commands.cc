@@ -30,7 +30,7 @@ bool log_in(const ConnectionCall& call, std::string_view user, std::string_view 
   if (before->name == user) return true;
   Listeners& listeners = call.hub.listeners;
   listeners.tracking.invalidate_after_acl_change(call.session);
-  if (!listeners.allows(call.client, *call.client.login.user)) call.client.closing = true;
+  if (!listeners.acl_allows_subscriptions(call.client, *call.client.login.user)) call.client.closing = true;
   return true;
 }
 
@@ -189,12 +189,12 @@ void answer_consistency(const ConnectionCall& call) {
 }
 
 // Only an invalid CAIRN.WITH gets here. For a valid one, the session runs the command that follows it.
-void refuse_with(const ConnectionCall& call) {
+void refuse_invalid_with_prefix(const ConnectionCall& call) {
   if (!parse_consistency(call.argv[1])) return call.reply.error(kUnknownLevel);
   call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");
 }
 
-void refuse_once(const ConnectionCall& call) {
+void refuse_misplaced_once_prefix(const ConnectionCall& call) {
   call.reply.error("ERR CAIRN.ONCE stands once before a command, and behind CAIRN.WITH");
 }
 
@@ -217,14 +217,14 @@ constexpr ConnectionCommand kConnectionAnswers[] = {
     {"SWAPDB", swapdb},
     {"UNWATCH", unwatch},
     {"CAIRN.CONSISTENCY", answer_consistency},
-    {"CAIRN.ONCE", refuse_once},
+    {"CAIRN.ONCE", refuse_misplaced_once_prefix},
     {"CAIRN.TRACE", refuse_trace},
-    {"CAIRN.WITH", refuse_with},
+    {"CAIRN.WITH", refuse_invalid_with_prefix},
 };
 
 }  // namespace
 
-std::span<const ConnectionCommand> connection_answers() { return kConnectionAnswers; }
+std::span<const ConnectionCommand> connection_command_handlers() { return kConnectionAnswers; }
 
 bool set_client_name(const ConnectionCall& call, std::string_view name) {
   if (!printable(name)) {

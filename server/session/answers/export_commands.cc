@@ -45,6 +45,6 @@ constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", answer_replconf}, {
 
 }  // namespace
 
-std::span<const ConnectionCommand> export_answers() { return kExportAnswers; }
+std::span<const ConnectionCommand> export_command_handlers() { return kExportAnswers; }
 
 }  // namespace cairn::server

@@ -59,9 +59,10 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
   const KeyspaceId keyspace = selected->keyspace;
   SessionHub& hub = sink.hub();
   if (is_vacant(keyspace)) {
-    return hub.shared->fill_vacancy(selected->number, [&sink, id, database, done](std::string_view reply) {
-      reply.starts_with('-') ? done(reply) : assign_database_to_import(sink, id, database, done);
-    });
+    return hub.shared->create_keyspace_for_database(
+        selected->number, [&sink, id, database, done](std::string_view reply) {
+          reply.starts_with('-') ? done(reply) : assign_database_to_import(sink, id, database, done);
+        });
   }
   if (is_ordered(keyspace) || consensus::is_convergent(keyspace))
     return done("-ERR an ordered or convergent keyspace cannot follow an import\r\n");
@@ -79,7 +80,7 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
 }
 
 // With an empty `next` the import ends.
-void rename_import(SessionHub& hub, const std::string& id, const std::string& next, ReplyDone done) {
+void rename_or_end_import(SessionHub& hub, const std::string& id, const std::string& next, ReplyDone done) {
   const auto edit = [=](Imports& imports) {
     for (auto& [keyspace, followed] : imports) followed = followed == id ? next : followed;
     std::erase_if(imports, [](const auto& one) { return one.second.empty(); });
@@ -112,7 +113,8 @@ void answer_import(const ConnectionCall& call) {
     return call.reply.error("ERR that is the id of a restore, which `cairnd job cancel` ends");
   call.answer_later([&sink = call.sink, follows, id = std::string(argv[2]),
                      more = std::string(argv.size() > 3 ? argv[3] : "")](ReplyDone done) {
-    follows ? assign_database_to_import(sink, id, more, done) : rename_import(sink.hub(), id, more, std::move(done));
+    follows ? assign_database_to_import(sink, id, more, done)
+            : rename_or_end_import(sink.hub(), id, more, std::move(done));
   });
 }
 

@@ -20,7 +20,7 @@ bool answers_while_loading(const Invocation& command) {
 
 // Whether the command is held until loading ends. Reconnecting clients send such commands at once, and few retry after
 // an error. A loading node cannot answer them, because it knows neither its keyspaces nor its functions.
-bool waits_for_the_node(Argv argv, const ClientState& client) {
+bool must_wait_until_loaded(Argv argv, const ClientState& client) {
   const Invocation command = look_up(argv);
   if (command.spec == nullptr) return false;
   if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
@@ -76,15 +76,15 @@ void LoadingSession::on_input(std::string_view bytes) {
       break;
     }
     waits_ = step.status == ParseStatus::kCommand && session_.login().authenticated() &&
-             waits_for_the_node(parser_.argv(), session_.client());
+             must_wait_until_loaded(parser_.argv(), session_.client());
     if (waits_) break;
     const std::string_view command = std::string_view(input_).substr(0, step.consumed);
-    if (step.status == ParseStatus::kCommand) run(command);
+    if (step.status == ParseStatus::kCommand) run_or_refuse_command(command);
     input_.erase(0, step.consumed);
   }
 }
 
-void LoadingSession::run(std::string_view command) {
+void LoadingSession::run_or_refuse_command(std::string_view command) {
   const Argv argv = parser_.argv();
   const Invocation asked = look_up(argv);
   const CommandSpec* spec = asked.spec;

@@ -85,7 +85,7 @@ class LoadingSession {
  private:
   static constexpr size_t kHeld = 1u << 20;
 
-  void run(std::string_view command);
+  void run_or_refuse_command(std::string_view command);
   void forward_to_inner_session(std::string_view command);
 
   Session session_;

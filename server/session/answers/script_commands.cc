@@ -229,6 +229,6 @@ constexpr ConnectionCommand kScriptAnswers[] = {
 
 }  // namespace
 
-std::span<const ConnectionCommand> script_answers() { return kScriptAnswers; }
+std::span<const ConnectionCommand> script_command_handlers() { return kScriptAnswers; }
 
 }  // namespace cairn::server

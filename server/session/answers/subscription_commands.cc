@@ -70,7 +70,7 @@ void pubsub(const ConnectionCall& call) {
 void monitor(const ConnectionCall& call) {
   if (call.late == nullptr) return call.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
   if (std::exchange(call.client.monitor, true)) return;  // Redis does not answer either
-  call.hub.listeners.monitor(call.client.id);
+  call.hub.listeners.add_monitor(call.client.id);
   call.answer_after_peers_acknowledge("+OK\r\n", false);
 }
 
@@ -91,6 +91,6 @@ constexpr ConnectionCommand kSubscriptionAnswers[] = {
 
 }  // namespace
 
-std::span<const ConnectionCommand> subscription_answers() { return kSubscriptionAnswers; }
+std::span<const ConnectionCommand> subscription_command_handlers() { return kSubscriptionAnswers; }
 
 }  // namespace cairn::server

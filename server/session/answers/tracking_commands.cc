@@ -46,7 +46,8 @@ std::string_view parse_tracking_options(const ConnectionCall& call, ClientTracki
   return {};
 }
 
-std::string_view check_modes(const ClientTracking::Mode& mode, const ClientTracking::Mode* earlier, bool prefixes) {
+std::string_view tracking_mode_error(const ClientTracking::Mode& mode, const ClientTracking::Mode* earlier,
+                                     bool prefixes) {
   if (prefixes && !mode.broadcast) return "ERR PREFIX option requires BCAST mode to be enabled";
   if (earlier != nullptr && earlier->broadcast != mode.broadcast) {
     return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it "
@@ -92,7 +93,7 @@ void confirm_tracking(const ConnectionCall& call) {
   if (call.late == nullptr) return confirm([&](std::string_view reply) { call.reply.raw(reply); });
   call.late->start = [&hub = call.hub, confirm](ReplyDone done) {
     hub.peers->await_peer_acks([&hub, confirm, done = std::move(done)] {
-      hub.listeners.deliver();  // Delivers the notices with which the other nodes have answered.
+      hub.listeners.deliver_posted_notices();  // Delivers the notices with which the other nodes have answered.
       confirm(done);
     });
   };
@@ -110,7 +111,8 @@ void client_tracking(const ConnectionCall& call) {
   if (!equals_ignoring_case(call.argv[2], "ON")) return call.reply.error(kSyntaxError);
   if (call.sink.level() < kMessagesLevel) return call.reply.error(needs_level("CLIENT TRACKING", kMessagesLevel));
   const ClientTracking::Mode* earlier = tracking.find(call.client.id);
-  if (const auto error = check_modes(mode, earlier, !prefixes.empty()); !error.empty()) return call.reply.error(error);
+  if (const auto error = tracking_mode_error(mode, earlier, !prefixes.empty()); !error.empty())
+    return call.reply.error(error);
   if (const auto error = check_prefixes(prefixes, earlier); !error.empty()) return call.reply.error(error);
   mode.prefixes.insert(prefixes.begin(), prefixes.end());
   if (mode.broadcast && prefixes.empty()) mode.prefixes.emplace();
@@ -172,6 +174,6 @@ constexpr ConnectionCommand kTrackingAnswers[] = {
 
 }  // namespace
 
-std::span<const ConnectionCommand> tracking_answers() { return kTrackingAnswers; }
+std::span<const ConnectionCommand> tracking_command_handlers() { return kTrackingAnswers; }
 
 }  // namespace cairn::server

@@ -26,10 +26,10 @@ void write_bulks(const acl::Words& words, RespWriter& reply) {
 // The ACLs of Redis 7.0 have no database rules, so that field appears only if it restricts the user.
 void write_rights(const acl::Selector& selector, size_t other_fields, RespWriter& reply) {
   if (other_fields == 0) reply.map(selector.databases() ? 4 : 3);
-  write_bulks({"commands", acl::joined(selector.commands().words()), "keys", acl::joined(selector.key_words()),
-               "channels", acl::joined(selector.channel_words())},
+  write_bulks({"commands", acl::joined(selector.commands().words()), "keys", acl::joined(selector.key_rule_words()),
+               "channels", acl::joined(selector.channel_rule_words())},
               reply);
-  if (selector.databases()) write_bulks({"databases", selector.database_word()}, reply);
+  if (selector.databases()) write_bulks({"databases", selector.database_rule_word()}, reply);
 }
 
 void acl_getuser(const ConnectionCall& call) {
@@ -176,6 +176,6 @@ constexpr auto kUserAnswers = std::to_array<ConnectionCommand>({
 
 }  // namespace
 
-std::span<const ConnectionCommand> user_answers() { return kUserAnswers; }
+std::span<const ConnectionCommand> acl_command_handlers() { return kUserAnswers; }
 
 }  // namespace cairn::server

@@ -31,7 +31,7 @@ Argv fields_set_by(const CommandSpec& spec, Argv argv) {
 }
 }  // namespace
 
-std::optional<KeyPlace> KeyLocator::of_any_keys(const CommandSpec& spec, Argv argv) const {
+std::optional<KeyPlace> KeyLocator::common_place_of_keys(const CommandSpec& spec, Argv argv) const {
   std::optional<KeyPlace> place;
   std::string_view first;
   bool one = true, one_keyspace = true;
@@ -48,7 +48,7 @@ std::optional<KeyPlace> KeyLocator::of_any_keys(const CommandSpec& spec, Argv ar
   if (!place) return client_.transaction.open() ? client_.transaction.place().value_or(of({})) : of({});
   if (reads_by_pattern(spec)) {
     one_keyspace = one_keyspace && patterns_stay_in_keyspace(spec, argv, place->keyspace);
-    one = one && one_keyspace && (patterns_stay_in(spec, argv, *place) || is_whole(place->keyspace));
+    one = one && one_keyspace && (sort_patterns_stay_in_slot(spec, argv, *place) || is_whole(place->keyspace));
   }
   if (one && !choices_.published.empty() && joins_ranges(place->keyspace) &&
       sets_global_index_field(spec, argv, place->keyspace))
@@ -91,7 +91,7 @@ bool KeyLocator::may_create_unique_indexed_key(const CommandSpec& spec, Argv arg
 }
 
 // The start bound selects the keyspace. If it is open, the end may name a tag of a compound keyspace.
-KeyspaceId KeyLocator::of_bounds(std::string_view start, std::string_view end) const {
+KeyspaceId KeyLocator::keyspace_of_bounds(std::string_view start, std::string_view end) const {
   const KeyspaceId by_start = of(start).keyspace, by_end = of(end).keyspace;
   return is_open_start(start) && !is_ordered(by_start) && is_compound(by_end) ? by_end : by_start;
 }

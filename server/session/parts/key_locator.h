@@ -28,7 +28,7 @@ class KeyLocator {
   std::optional<KeyPlace> of_keys(const CommandSpec& spec, Argv argv) const {
     const bool one_key =
         spec.first_key == 1 && spec.last_key == 1 && spec.movable_keys.kind == MovableKeys::Kind::kNone;
-    if (!one_key || argv.size() <= 1 || !choices_.published.empty()) return of_any_keys(spec, argv);
+    if (!one_key || argv.size() <= 1 || !choices_.published.empty()) return common_place_of_keys(spec, argv);
     const std::string_view key = argv[1];
     const bool is_known = key.data() == known_key_.data() && key.size() == known_key_.size() && !key.empty();
     return of(key, is_known ? known_slot_ : sharding::key_slot(key));
@@ -39,7 +39,7 @@ class KeyLocator {
     return !choices_.published.empty() && may_create_unique_indexed_key(spec, argv, place);
   }
   // Returns the keyspace in which CAIRN.RANGE reads between these bounds.
-  KeyspaceId of_bounds(std::string_view start, std::string_view end) const;
+  KeyspaceId keyspace_of_bounds(std::string_view start, std::string_view end) const;
   // Whether keys of several ranges of this keyspace can be used together, in a transaction across ranges.
   bool joins_ranges(KeyspaceId keyspace) const;
   // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
@@ -55,7 +55,7 @@ class KeyLocator {
   }
 
  private:
-  std::optional<KeyPlace> of_any_keys(const CommandSpec& spec, Argv argv) const;
+  std::optional<KeyPlace> common_place_of_keys(const CommandSpec& spec, Argv argv) const;
   bool may_create_unique_indexed_key(const CommandSpec& spec, Argv argv, KeyPlace place) const;
   bool sets_global_index_field(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;
   bool patterns_stay_in_keyspace(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const;

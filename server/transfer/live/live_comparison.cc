@@ -13,7 +13,7 @@ constexpr int kFurtherLooks = 5, kQuietLooks = 3;
 
 // Waits for running imports to catch up. The source lists an import as a replica without a port, whose offset is what
 // the cluster has applied.
-Result<void> await_imports(const LiveJob& job) {
+Result<void> wait_until_imports_catch_up(const LiveJob& job) {
   CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(job.source, job.source.address));
   const Instant deadline = job.clock.now() + job.source.patience_s * kSecond;
   for (const SourceShard& shard : shards) {
@@ -67,7 +67,7 @@ class LiveComparison {
  private:
   Result<void> compare(Scanned& scanned, const std::vector<KeyName>* only) {
     const auto pass = [&](Sink& sink) { return scanned.file.read(job_.facts.piece_bytes(), sink, [](double) {}); };
-    CAIRN_TRY_VOID(await_imports(job_));
+    CAIRN_TRY_VOID(wait_until_imports_catch_up(job_));
     ImportSurvey survey(job_.target, job_.facts, job_.choices, job_.clock);
     CAIRN_TRY_VOID(pass(survey));
     CAIRN_TRY(Plan plan, survey.finish());

@@ -53,14 +53,15 @@ class ShardFeed final : private Sink {
     if (spool_.state().applied.offset != 0) return {};
     job_.tell(fmt::format("checking a full copy of {} bytes", spool_.state().copy_bytes));
     CAIRN_TRY_VOID(read_copy(survey_));
-    for (const auto& [own, database] : survey_.plan().databases) CAIRN_TRY_VOID(following_.check(database));
+    for (const auto& [own, database] : survey_.plan().databases)
+      CAIRN_TRY_VOID(following_.check_database_can_attach(database));
     return {};
   }
 
   Result<void> apply_copy() {
     const Plan& plan = survey_.plan();
     if (spool_.state().applied.offset != 0) return {};
-    CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_code());
+    CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_scripts_and_functions());
     CAIRN_TRY_VOID(read_copy(replay_));
     CAIRN_TRY_VOID(job_.target.wait());
     spool_.set_applied({spool_.state().copy_bytes, plan.selected});
@@ -155,7 +156,7 @@ class LiveImport {
     for (;; fits = false) {
       if (!why.empty()) {
         job_.tell(why + ". The import empties its keyspaces, and begins again with a full copy");
-        CAIRN_TRY_VOID(following.begin_again());
+        CAIRN_TRY_VOID(following.flush_and_restart_import());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i)
         CAIRN_TRY_VOID(spools_[i]->reset(spool_run_id(following, i)));
@@ -166,7 +167,7 @@ class LiveImport {
       if (const std::string state = pause_.lift(); !state.empty()) job_.tell(state);
     }
     CAIRN_TRY_VOID(following.check_databases_still_attached());
-    CAIRN_TRY_VOID(pause_.keep());
+    CAIRN_TRY_VOID(pause_.keep_source_paused());
     CAIRN_TRY_VOID(following.end());
     for (const auto& spool : spools_) spool->remove();
     ::rmdir(job_.spool.c_str());
@@ -194,7 +195,8 @@ class LiveImport {
     CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
     CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
     const auto& chosen = job_.choices.databases;
-    for (const uint64_t own : databases) CAIRN_TRY_VOID(following.check(chosen.contains(own) ? chosen.at(own) : own));
+    for (const uint64_t own : databases)
+      CAIRN_TRY_VOID(following.check_database_can_attach(chosen.contains(own) ? chosen.at(own) : own));
     return {};
   }
 

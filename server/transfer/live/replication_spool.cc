@@ -29,7 +29,7 @@ Result<std::unique_ptr<ReplicationSpool>> ReplicationSpool::open(const std::stri
     return Error{ErrorCode::kInUse, path + ": another import uses this spool. Stop it, or name another with --spool"};
   spool->size_ = static_cast<uint64_t>(::lseek(fd, 0, SEEK_END));
   // After a loss of power the end of the commands may be missing. Then only the name of the import is of use.
-  if (!spool->load()) {
+  if (!spool->load_state_file()) {
     spool->state_ = State{spool->state_.run + "!"};
     spool->checkpoint_ = {};
     spool->left_out_.clear();
@@ -37,7 +37,7 @@ Result<std::unique_ptr<ReplicationSpool>> ReplicationSpool::open(const std::stri
   return spool;
 }
 
-bool ReplicationSpool::load() {
+bool ReplicationSpool::load_state_file() {
   std::ifstream file(path_ + ".state", std::ios::binary);
   std::string line;
   std::getline(file, line);
@@ -67,7 +67,7 @@ Result<void> ReplicationSpool::reset(const std::string& run) {
     left_out_.clear();
     refused_.clear();
   }
-  CAIRN_TRY_VOID(save());
+  CAIRN_TRY_VOID(save_state_file());
   size_ = 0;
   return ::ftruncate(fd_, 0) == 0 ? Result<void>() : file_error(path_);
 }
@@ -88,15 +88,15 @@ Result<void> ReplicationSpool::mark_rdb_complete(const std::string& history, uin
     const std::lock_guard lock(mutex_);
     state_ = {state_.run, history, size_, source_offset};
   }
-  return save();
+  return save_state_file();
 }
 
-Result<void> ReplicationSpool::set_history(const std::string& history) {
+Result<void> ReplicationSpool::set_replication_id(const std::string& history) {
   {
     const std::lock_guard lock(mutex_);
     state_.history = history;
   }
-  return save();
+  return save_state_file();
 }
 
 void ReplicationSpool::set_applied(CommandsRead applied) {
@@ -111,7 +111,7 @@ Result<void> ReplicationSpool::checkpoint(const LeftOutKeys& left_out) {
     left_out_ = left_out.encode();
     refused_.erase(refused_.begin(), refused_.lower_bound({kCommandPositions + checkpoint_.offset}));
   }
-  return save();
+  return save_state_file();
 }
 
 LeftOutKeys ReplicationSpool::rewind_to_checkpoint() {
@@ -125,7 +125,7 @@ Result<void> ReplicationSpool::note_refused(WriteId write) {
     const std::lock_guard lock(mutex_);
     refused_.insert(write);
   }
-  return save();
+  return save_state_file();
 }
 
 std::set<WriteId> ReplicationSpool::refused() const {
@@ -133,7 +133,7 @@ std::set<WriteId> ReplicationSpool::refused() const {
   return refused_;
 }
 
-Result<void> ReplicationSpool::save() {
+Result<void> ReplicationSpool::save_state_file() {
   const std::lock_guard lock(mutex_);
   const std::string path = path_ + ".state", next = path + ".new";
   std::string text = fmt::format("{} {} {} {} {} {}\n", state_.run, state_.copy_bytes, state_.source_offset,

@@ -47,7 +47,7 @@ class ReplicationSpool {
   Result<void> reset(const std::string& run);
   Result<void> append(std::string_view bytes);
   Result<void> mark_rdb_complete(const std::string& history, uint64_t source_offset);
-  Result<void> set_history(const std::string& history);
+  Result<void> set_replication_id(const std::string& history);
   void set_applied(CommandsRead applied);  // Changes only the state in memory; checkpoint() saves it.
 
   // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys that are
@@ -64,8 +64,8 @@ class ReplicationSpool {
 
  private:
   ReplicationSpool(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
-  bool load();
-  Result<void> save();
+  bool load_state_file();
+  Result<void> save_state_file();
 
   const std::string path_;
   const int fd_;

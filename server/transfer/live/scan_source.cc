@@ -139,8 +139,8 @@ class SourceScan {
   bool exact_ = true;
 };
 
-Result<Scanned> scan_into(const std::string& path, const SourceAccess& access, const Clock& clock,
-                          const std::vector<KeyName>* only) {
+Result<Scanned> scan_source_into_file(const std::string& path, const SourceAccess& access, const Clock& clock,
+                                      const std::vector<KeyName>* only) {
   CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(access, access.address));
   SourceScan scan(path, clock, only);
   for (const SourceShard& shard : shards) {
@@ -168,7 +168,7 @@ Result<Scanned> scan_source(const SourceAccess& access, const std::string& direc
   if (fd < 0) return file_error(name);
   ::unlink(name.c_str());  // Unlinked at once, so that no file is left however the process ends.
   ::rmdir(directory.c_str());
-  Result<Scanned> scanned = scan_into(fmt::format("/proc/self/fd/{}", fd), access, clock, only);
+  Result<Scanned> scanned = scan_source_into_file(fmt::format("/proc/self/fd/{}", fd), access, clock, only);
   ::close(fd);
   return scanned;
 }

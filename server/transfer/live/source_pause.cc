@@ -5,12 +5,12 @@
 
 namespace cairn::server::transfer {
 namespace {
-Error switch_interrupted() { return {ErrorCode::kUnavailable, "the switch was interrupted"}; }
+Error switch_interrupted_error() { return {ErrorCode::kUnavailable, "the switch was interrupted"}; }
 }  // namespace
 
 Result<void> SourcePause::begin(SourceClient& master, const std::string& address, uint64_t seconds) {
   const std::lock_guard lock(mutex_);
-  if (abandoned_) return switch_interrupted();
+  if (abandoned_) return switch_interrupted_error();
   paused_.push_back(address);
   auto paused = master.call({"CLIENT", "PAUSE", std::to_string(seconds * 1000), "WRITE"});
   if (paused) return {};
@@ -19,10 +19,10 @@ Result<void> SourcePause::begin(SourceClient& master, const std::string& address
   return paused.error();
 }
 
-Result<void> SourcePause::keep() {
+Result<void> SourcePause::keep_source_paused() {
   const std::lock_guard lock(mutex_);
   kept_ = !abandoned_;
-  return kept_ ? Result<void>() : switch_interrupted();
+  return kept_ ? Result<void>() : switch_interrupted_error();
 }
 
 std::string SourcePause::lift() {

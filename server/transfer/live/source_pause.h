@@ -7,15 +7,15 @@
 
 namespace cairn::server::transfer {
 
-// Pauses the writes of an import's source while clients switch over. Either keep() confirms the switch, or the source
-// takes writes again. Any thread may call these functions.
+// Pauses the writes of an import's source while clients switch over. Either keep_source_paused() confirms the switch,
+// or the source takes writes again. Any thread may call these functions.
 class SourcePause {
  public:
   explicit SourcePause(const SourceAccess& access) : access_(access) {}
 
   Result<void> begin(SourceClient& master, const std::string& address, uint64_t seconds);
   // From now on the cluster may take writes, so the pause stays. It fails if abandon() was called first.
-  Result<void> keep();
+  Result<void> keep_source_paused();
   // Ends the pause unless it is kept. It returns a sentence on the state of the source, or nothing if there was no
   // pause.
   std::string lift();

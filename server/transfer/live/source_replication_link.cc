@@ -46,7 +46,7 @@ Result<void> SourceReplicationLink::handshake_and_psync(SourceClient& client) {
   std::string verdict, history;
   uint64_t offset = 0;
   std::istringstream(line) >> verdict >> history >> offset;
-  if (verdict == "+CONTINUE" && goes_on) return history.empty() ? Result<void>() : spool_.set_history(history);
+  if (verdict == "+CONTINUE" && goes_on) return history.empty() ? Result<void>() : spool_.set_replication_id(history);
   if (verdict != "+FULLRESYNC" || history.empty()) {
     Error refusal = client.refusal("PSYNC", line);
     if (refusal.code == ErrorCode::kUnsupported) refusal.message += ". --scan needs no PSYNC";

@@ -55,7 +55,7 @@ Result<void> ImportProgress::call_checked(uint64_t database, std::initializer_li
   return {};
 }
 
-Result<void> ImportProgress::check(uint64_t database) {
+Result<void> ImportProgress::check_database_can_attach(uint64_t database) {
   CAIRN_TRY(databases_, databases_of(*target_));
   const auto own = databases_.find(database);
   if (own == databases_.end() || own->second.import == id_) return {};  // A vacant number gets a new keyspace.
@@ -79,7 +79,7 @@ Result<void> ImportProgress::check(uint64_t database) {
 
 Result<void> ImportProgress::attach(uint64_t database) {
   if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
-  CAIRN_TRY_VOID(check(database));
+  CAIRN_TRY_VOID(check_database_can_attach(database));
   CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
   CAIRN_TRY(databases_, databases_of(*target_));
   return {};
@@ -130,7 +130,7 @@ Result<std::string> ImportProgress::change_index(uint64_t database, std::span<co
 
 // Changes the import's id. That invalidates the stored position of every slot, and commands still in flight are
 // refused.
-Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
+Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed) {
   std::string id = fmt::format("{}@{}", run, passed);
   CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
   for (auto& [number, database] : databases_) database.import = database.import == id_ ? id : database.import;
@@ -142,16 +142,16 @@ Result<void> ImportProgress::rename(std::string run, uint64_t passed) {
 // A flush also deletes the stored positions of the slots, so the progress is recorded in the import's id instead.
 Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t position) {
   if (has_passed(position)) return {};
-  CAIRN_TRY_VOID(rename(run_, position - 1));
+  CAIRN_TRY_VOID(change_import_id(run_, position - 1));
   for (const auto& [number, one] : databases_) {
     if (one.import == id_ && database.value_or(number) == number)
       CAIRN_TRY_VOID(call_checked(number, {"CAIRN.IMPORT", "FLUSH", id_}));
   }
-  return rename(run_, position);
+  return change_import_id(run_, position);
 }
 
-Result<void> ImportProgress::begin_again() {
-  CAIRN_TRY_VOID(rename(make_import_run_id(name_), 0));
+Result<void> ImportProgress::flush_and_restart_import() {
+  CAIRN_TRY_VOID(change_import_id(make_import_run_id(name_), 0));
   return flush({}, 1);
 }
 

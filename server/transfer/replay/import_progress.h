@@ -34,11 +34,11 @@ class ImportProgress {
   // Resumes the import called `name` if the cluster has one, and otherwise prepares a new one. It writes nothing.
   static Result<ImportProgress> open(Target& target, const std::string& name);
   bool resumes() const { return resumes_; }
-  // The run identifies this attempt at the import. begin_again() changes it.
+  // The run identifies this attempt at the import. flush_and_restart_import() changes it.
   const std::string& run() const { return run_; }
 
   // Fails unless the database is assigned to this import already, or is empty and assigned to no import.
-  Result<void> check(uint64_t database);
+  Result<void> check_database_can_attach(uint64_t database);
   // Assigns the database to this import. apply() and read_ignoring_expiry() call this themselves.
   Result<void> attach(uint64_t database);
   bool has_passed(uint64_t position) const { return position <= passed_; }
@@ -52,7 +52,7 @@ class ImportProgress {
   Result<std::string> change_index(uint64_t database, std::span<const std::string> words);
   // Empties one database, or all that are assigned to this import if `database` has no value.
   Result<void> flush(std::optional<uint64_t> database, uint64_t position);
-  Result<void> begin_again();
+  Result<void> flush_and_restart_import();
   Result<void> check_databases_still_attached();
   Result<void> end();
 
@@ -64,7 +64,7 @@ class ImportProgress {
  private:
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
   Result<void> call_checked(uint64_t database, std::initializer_list<std::string_view> words);
-  Result<void> rename(std::string run, uint64_t passed);
+  Result<void> change_import_id(std::string run, uint64_t passed);
   void note_error(WriteId write, std::string_view error);
 
   Target* target_;

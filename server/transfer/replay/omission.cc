@@ -190,7 +190,7 @@ Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const Command
   return Omission(left_out, database, spec, std::move(words)).run(objection);
 }
 
-Words note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
+Words omit_key_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
   const std::string name = ascii_lower(words[0]), type = foreign_type_of(name);
   if (type.empty() || words.size() < 2 || left_out.reason(database, words[1]) != nullptr) return {};
   const bool of_document = name.starts_with("json.");

@@ -26,6 +26,6 @@ Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const Command
 
 // Notes the key of a command that Cairn lacks, if the command belongs to a known module or to the arrays of Redis.
 // Returns the command that deletes the key if the cluster may have it, and otherwise no words.
-Words note_foreign_command(LeftOutKeys& left_out, uint64_t database, const Words& words);
+Words omit_key_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words);
 
 }  // namespace cairn::server::transfer

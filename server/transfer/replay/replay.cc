@@ -36,16 +36,17 @@ Result<void> Replay::take(const Piece& piece) {
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
     CAIRN_TRY_VOID(put({"RESTORE", key.name, "0", groups->second}));
   for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
-  for (const Request& command : stream_end_for(piece, plan_)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
+  for (const Request& command : stream_metadata_requests(piece, plan_))
+    CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
   if (piece.last && piece.value.type == ValueType::kJson)
-    return put(document_end_for(piece, std::to_string(key.expire_ms)));
+    return put(finish_document_command(piece, std::to_string(key.expire_ms)));
   if (!piece.last || key.expire_ms == 0) return {};
   return put({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
 }
 
 Result<void> Replay::take_definition(const Command& definition) {
   // The survey has named what is left out, unless a later SWAPDB gives the keys of a rule to another keyspace.
-  if (const std::string objection = plan_.objection_to(definition); !objection.empty())
+  if (const std::string objection = plan_.unsupported_reason(definition); !objection.empty())
     return plan_.skips_unsupported ? Result<void>() : Error{ErrorCode::kUnsupported, "Cairn cannot take " + objection};
   if (!is_rule(definition)) return change_index(definition, position_++);
   CAIRN_TRY_VOID(target_.wait());  // The destination may lie in another slot.
@@ -70,13 +71,13 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
   const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
   switch (replay_action.kind) {
     case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
-      const Words deletion = note_foreign_command(left_out_, command.database, command.words);
+      const Words deletion = omit_key_of_unsupported_command(left_out_, command.database, command.words);
       if (deletion.empty()) break;
       return send(command.database, deletion[1], position, deletion, what);
     }
     case ReplayAction::Kind::kIndex: return change_index(command, position);
     case ReplayAction::Kind::kNothing: break;
-    case ReplayAction::Kind::kCode: return load_code(command);
+    case ReplayAction::Kind::kCode: return load_scripts_and_functions(command);
     case ReplayAction::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
     case ReplayAction::Kind::kFlush:
       left_out_.flush(replay_action.database);
@@ -110,21 +111,21 @@ Result<void> Replay::change_rule(const Command& command, const CommandSpec& spec
   return {};
 }
 
-std::string Replay::objection_to(const CommandSpec& spec, const Words& words, uint64_t position,
-                                 std::string_view key) const {
+std::string Replay::unsupported_reason(const CommandSpec& spec, const Words& words, uint64_t position,
+                                       std::string_view key) const {
   if (refused_.contains({position, sharding::key_slot(key)}))
     return fmt::format("a value for which the cluster has refused {}", spec.name);
-  return plan_.skips_unsupported ? plan_.objection_to(spec, words) : "";
+  return plan_.skips_unsupported ? plan_.unsupported_reason(spec, words) : "";
 }
 
 Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
                            const What& what) {
   std::vector<std::string_view> argv(words.begin(), words.end());
-  const std::string first(first_key(spec, argv)), objection = objection_to(spec, words, position, first);
+  const std::string first(first_key(spec, argv)), objection = unsupported_reason(spec, words, position, first);
   words = omit_left_out_keys(left_out_, database, spec, std::move(words), objection);
   if (words.empty()) return {};
   if (plan_.emptied_document == EmptiedDocument::kKept && may_empty_document(words))
-    words = keeping_emptied_document(words);
+    words = json_delete_keeping_empty_root(words);
   argv.assign(words.begin(), words.end());
   const CommandSpec& sent = *find_command(argv[0]);
   // Only the slot of the first key records the position. So a command that also uses other slots runs with nothing else
@@ -161,7 +162,7 @@ Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const
   const uint64_t other = replay_action.other.value_or(0);
   const std::string* known = left_out_.reason(replay_action.database, key);
   const std::string reason =
-      known != nullptr ? *known : objection_to(*replay_action.spec, command.words, position, copy);
+      known != nullptr ? *known : unsupported_reason(*replay_action.spec, command.words, position, copy);
   if (moves) left_out_.remove(replay_action.database, key);
   reason.empty() ? left_out_.remove(other, copy) : left_out_.add(other, copy, reason);
   if (following_.has_passed(position)) return {};
@@ -189,7 +190,7 @@ Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const
 
 // FUNCTION and SCRIPT commands have no slot that could record their position. They are sent in a form that is safe to
 // replay.
-Result<void> Replay::load_code(const Command& command) {
+Result<void> Replay::load_scripts_and_functions(const Command& command) {
   std::vector<std::string> words = command.words;
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
   if (is(1, "LOAD") && words.size() > 4)  // Before its release, Redis 7.0 named the engine and the library here.

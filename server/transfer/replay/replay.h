@@ -42,12 +42,13 @@ class Replay final : public Sink {
   Result<void> send(uint64_t database, std::string_view key, uint64_t position, std::span<const std::string> words,
                     What what);
   Result<void> write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position, const What& what);
-  std::string objection_to(const CommandSpec& spec, const Words& words, uint64_t position, std::string_view key) const;
+  std::string unsupported_reason(const CommandSpec& spec, const Words& words, uint64_t position,
+                                 std::string_view key) const;
   Result<void> write_split_by_slot(const Command& command, const ReplayAction& replay_action, uint64_t position,
                                    const What& what);
   Result<void> move_or_copy_across_keyspaces(const Command& command, const ReplayAction& replay_action,
                                              uint64_t position, const What& what);
-  Result<void> load_code(const Command& command);
+  Result<void> load_scripts_and_functions(const Command& command);
   Result<void> change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what);
   Result<void> change_index(const Command& command, uint64_t position);
   uint64_t& target_database_of(uint64_t database);

@@ -43,7 +43,7 @@ class BackupLife {
     if (setup().chance(0.5)) {
       flush_behind_backup();
     } else {
-      change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
+      change_book([](BackupCatalog& catalog) { (void)catalog.start_job({}, 0); });
       back_up();
     }
     begin_restore();
@@ -194,10 +194,10 @@ class BackupLife {
   Words command_for(server::rdb::Input& in, uint8_t type, uint64_t expire_ms) const {
     constexpr uint16_t kRdbVersion = 12;
     const std::string key = in.text();
-    in.keep(static_cast<char>(type), SIZE_MAX);
+    in.start_capture(static_cast<char>(type), SIZE_MAX);
     const server::rdb::Value value =
         server::rdb::read_pieces(in, static_cast<server::rdb::Type>(type), kRdbVersion, {});
-    std::string payload(in.kept());
+    std::string payload(in.finish_capture());
     if (!in.ok()) throw Violation("the record of " + key + " is malformed");
     server::rdb::put_footer(payload, kRdbVersion);
     if (convergent_) return {"SET", key, value.items.at(0)};
@@ -234,7 +234,7 @@ class BackupLife {
       const Result<Census> at_cut = count(cut);
       std::vector<BackupJob::Part> parts;
       for (const server::CutPart& part : cut.parts) parts.push_back({part.range.id, part.holders});
-      change_job([id = cut.id, parts](BackupJob& job) { job.open(id, parts); });
+      change_job([id = cut.id, parts](BackupJob& job) { job.start_measuring_parts(id, parts); });
       finish_measuring();
       if (faults().chance(0.3) && catalog_.job->attempt == 1) {
         ++report_.faults["a backup loses its cut"];
@@ -280,7 +280,7 @@ class BackupLife {
   // Sends FLUSHDB for the source, and returns when the book has the job of its backup. Another job may come first.
   std::unique_ptr<Connection> begin_flush() {
     const bool queues = setup().chance(0.3);
-    if (queues) change_book([](BackupCatalog& catalog) { (void)catalog.begin({}, 0); });
+    if (queues) change_book([](BackupCatalog& catalog) { (void)catalog.start_job({}, 0); });
     auto client = std::make_unique<Connection>(cluster_, awake_machine());
     client->require({"SELECT", std::to_string(kSourceNumber)});
     client->send({{"FLUSHDB"}});
@@ -353,7 +353,7 @@ class BackupLife {
     for (const auto& machine : cluster_.machines()) nodes.push_back(machine->node()->identity().node);
     std::vector<BackupJob::Part> parts;
     for (const auto& [range, saved] : saved_) parts.push_back({range, nodes});
-    change_job([parts](BackupJob& job) { job.open(0, parts); });
+    change_job([parts](BackupJob& job) { job.start_measuring_parts(0, parts); });
     finish_measuring();
     change_job([](BackupJob& job) {
       job.admit_restore({kTargetNumber});
@@ -383,7 +383,7 @@ class BackupLife {
       if (!successor.failure().empty()) throw Violation("a flush is answered: " + successor.failure());
       return successor.is_done();
     });
-    change_job([](BackupJob& job) { job.end_emptying(); });
+    change_job([](BackupJob& job) { job.restart_after_keyspaces_emptied(); });
     open_restore();
   }
 
@@ -413,7 +413,7 @@ class BackupLife {
     const bool replaces = setup().chance(0.5);
     if (replaces) write(kTargetNumber, {{"SET", "old", "1"}, {"SET", key_number(2), "old"}, {"SADD", "older", "m"}});
     change_book([replaces](BackupCatalog& catalog) {
-      (void)catalog.begin({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
+      (void)catalog.start_job({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
     });
     replaces && !convergent_ ? open_restore_beside_writers() : open_restore();
     if (replaces) empty_target();

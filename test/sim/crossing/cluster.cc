@@ -208,7 +208,7 @@ std::shared_ptr<std::string> Cluster::ask(const server::Request& request) {
 
 bool Cluster::would_grant(const server::Request& request) {
   for (int i = 0; i < 150; ++i, run_for(20 * kMillisecond)) {
-    if (first_node().node()->admin().preview(request)) return true;
+    if (first_node().node()->admin().plan_request_without_applying(request)) return true;
   }
   return false;
 }

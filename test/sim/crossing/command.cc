@@ -152,7 +152,7 @@ bool Command::on_all_keys() const {
 
 bool Command::may_block() const {
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
-  return server::arity_matches(spec_->arity, argv.size()) && server::wait_of(*spec_, argv).has_value();
+  return server::arity_matches(spec_->arity, argv.size()) && server::parse_blocking_wait(*spec_, argv).has_value();
 }
 
 bool Command::has_random_effect() const {

@@ -70,13 +70,13 @@ TEST_CASE("turns wait for each other and for unread replies, and one alone may e
   using enum MemoryBudget::Growth;
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation first, second, replies;
-  CHECK(budget->grow_turn(first, 90 * kBudgetMiB) == kGranted);
-  CHECK(budget->grow_turn(first, MemoryBudget::kLoneTurnBytes + 1) == kTooLarge);
-  CHECK(budget->grow_turn(second, 50 * kBudgetMiB) == kMustWait);
-  budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { second = std::move(turn); });
+  CHECK(budget->grow_command_reservation(first, 90 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_command_reservation(first, MemoryBudget::kLoneTurnBytes + 1) == kTooLarge);
+  CHECK(budget->grow_command_reservation(second, 50 * kBudgetMiB) == kMustWait);
+  budget->queue_for_command_memory(50 * kBudgetMiB, [&](MemoryReservation turn) { second = std::move(turn); });
   budget->reserve(replies, kConnections, 30 * kBudgetMiB);
   first = {};
-  CHECK(budget->grow_turn(first, 10 * kBudgetMiB) == kMustWait);  // It would fit, but came later.
+  CHECK(budget->grow_command_reservation(first, 10 * kBudgetMiB) == kMustWait);  // It would fit, but came later.
   budget->admit_waiting();
   CHECK(second.bytes() == 0);
   replies = {};
@@ -87,8 +87,8 @@ TEST_CASE("turns wait for each other and for unread replies, and one alone may e
 TEST_CASE("the invariant check finds a turn that was resized like a plain reservation") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation turn;
-  REQUIRE(budget->grow_turn(turn, 90 * kBudgetMiB) == MemoryBudget::Growth::kGranted);
-  budget->await_turn(kBudgetMiB, [](MemoryReservation /*turn*/) {});
+  REQUIRE(budget->grow_command_reservation(turn, 90 * kBudgetMiB) == MemoryBudget::Growth::kGranted);
+  budget->queue_for_command_memory(kBudgetMiB, [](MemoryReservation /*turn*/) {});
   REQUIRE(budget->exhausted());
   CHECK(budget->check_invariants() == nullptr);
 
@@ -102,24 +102,25 @@ TEST_CASE("what a turn has freed is room only after the next measurement") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation other, first, second;
   budget->set_resident(20 * kBudgetMiB);
-  CHECK(budget->grow_turn(other, 2 * kBudgetMiB) == kGranted);
-  CHECK(budget->grow_turn(first, 30 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_command_reservation(other, 2 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_command_reservation(first, 30 * kBudgetMiB) == kGranted);
   first = {};
-  CHECK(budget->grow_turn(second, 30 * kBudgetMiB) == kMustWait);
+  CHECK(budget->grow_command_reservation(second, 30 * kBudgetMiB) == kMustWait);
   budget->set_resident(22 * kBudgetMiB);
-  CHECK(budget->grow_turn(second, 30 * kBudgetMiB) == kGranted);
+  CHECK(budget->grow_command_reservation(second, 30 * kBudgetMiB) == kGranted);
 }
 
 TEST_CASE("waiting turns fail only when none has begun for long") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   std::vector<MemoryReservation> turns;
   for (int i = 0; i < 3; ++i)
-    budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { turns.push_back(std::move(turn)); });
+    budget->queue_for_command_memory(50 * kBudgetMiB,
+                                     [&](MemoryReservation turn) { turns.push_back(std::move(turn)); });
   budget->admit_waiting();
-  budget->fail_stalled_turns(60 * kSecond);
-  budget->fail_stalled_turns(60 * kSecond + MemoryBudget::kTurnWaitMax - 1);
+  budget->resolve_stalled_memory_waits(60 * kSecond);
+  budget->resolve_stalled_memory_waits(60 * kSecond + MemoryBudget::kTurnWaitMax - 1);
   CHECK(turns.size() == 1);
-  budget->fail_stalled_turns(60 * kSecond + MemoryBudget::kTurnWaitMax);
+  budget->resolve_stalled_memory_waits(60 * kSecond + MemoryBudget::kTurnWaitMax);
   REQUIRE(turns.size() == 3);
   CHECK(turns.back().bytes() == 0);
 }
@@ -128,12 +129,12 @@ TEST_CASE("a turn that fits passes one that has stalled") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation replies, large, small;
   budget->reserve(replies, kConnections, 30 * kBudgetMiB);
-  budget->fail_stalled_turns(60 * kSecond);
-  budget->await_turn(50 * kBudgetMiB, [&](MemoryReservation turn) { large = std::move(turn); });
-  budget->await_turn(5 * kBudgetMiB, [&](MemoryReservation turn) { small = std::move(turn); });
+  budget->resolve_stalled_memory_waits(60 * kSecond);
+  budget->queue_for_command_memory(50 * kBudgetMiB, [&](MemoryReservation turn) { large = std::move(turn); });
+  budget->queue_for_command_memory(5 * kBudgetMiB, [&](MemoryReservation turn) { small = std::move(turn); });
   budget->admit_waiting();
   CHECK(small.bytes() == 0);
-  budget->fail_stalled_turns(61 * kSecond);
+  budget->resolve_stalled_memory_waits(61 * kSecond);
   CHECK((large.bytes() == 0 && small.bytes() == 5 * kBudgetMiB && budget->has_waiting_turns()));
 }
 

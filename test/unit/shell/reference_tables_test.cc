@@ -67,7 +67,7 @@ TEST_CASE("docs/reference/metrics.md has the metrics of a node in a cluster") {
   second.join = {"one:7379"};
   Node& node = *nodes.start(first).node;
   nodes.start(second);
-  REQUIRE(nodes.run_until([&] { return node.ready(nullptr) && node.health().clock_ms(NodeId{2}).has_value(); }));
+  REQUIRE(nodes.run_until([&] { return node.ready(nullptr) && node.health().clock_offset_ms(NodeId{2}).has_value(); }));
 
   RealClock clock;
   EventLoop loop(clock);

@@ -64,12 +64,12 @@ TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
   measure(64, 16, 3900);
   CHECK(account.full());
   CHECK(account.size() == 80 * kMiB);
-  CHECK(account.reserve_beyond_quota() == 80 * kMiB);
+  CHECK(account.reserve_size_to_probe_quota() == 80 * kMiB);
 
   SECTION("deletions make room within it") {
     measure(30, 20, 3930);
     CHECK(account.room() == 30 * kMiB);
-    CHECK(account.reserve_beyond_quota() == 114 * kMiB);
+    CHECK(account.reserve_size_to_probe_quota() == 114 * kMiB);
   }
   SECTION("it has been raised") {
     account.forget_quota();

@@ -53,7 +53,7 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
     KeyReader::Command command =
         in_order_ ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                   : KeyReader::Command{"SCAN", *cursor_, "MATCH", wanted_.scan_pattern(), "COUNT", count};
-    if (!wanted_.type.empty()) command.insert(command.end(), {"TYPE", std::string(type_in_commands(wanted_.type))});
+    if (!wanted_.type.empty()) command.insert(command.end(), {"TYPE", std::string(redis_type_name_for(wanted_.type))});
     reader_->read({command},
                   [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
@@ -103,13 +103,13 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
   void finish() const {
     json groups = json::array();
     for (const auto& [prefix, keys] : groups_)
-      put_bytes_as(groups.emplace_back(json{{"keys", keys}}), "prefix", prefix);
+      set_json_text_or_escaped(groups.emplace_back(json{{"keys", keys}}), "prefix", prefix);
     reader_->answer({{"keys", keys_},
                      {"groups", std::move(groups)},
                      {"in_other_groups", in_other_groups_},
                      {"searched", !cursor_    ? json(1)
                                   : in_order_ ? json(nullptr)
-                                              : scanned_share(*cursor_)},
+                                              : scan_progress_fraction(*cursor_)},
                      {"next", cursor_ ? json(percent_encode(*cursor_)) : json(nullptr)}});
   }
 

@@ -28,7 +28,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
         scan_pattern_(wanted.scan_pattern()),
         prefix_(std::move(wanted.prefix)),
         pattern_(std::move(wanted.pattern)),
-        type_(type_in_commands(wanted.type)),
+        type_(redis_type_name_for(wanted.type)),
         limit_(limit),
         in_order_(is_ordered(reader_->keyspace()) ||
                   (is_compound(reader_->keyspace()) && !tag_of_bounds(prefix_, "").empty())),
@@ -121,7 +121,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   // The share of the keyspace's slots that SCAN has passed. Null: that is not known.
   json searched_share() const {
     if (!cursor_) return 1;
-    return in_order_ ? json(nullptr) : scanned_share(*cursor_);
+    return in_order_ ? json(nullptr) : scan_progress_fraction(*cursor_);
   }
 
   void finish() {

@@ -146,11 +146,12 @@ void KeyReader::describe(std::vector<std::string> keys, std::function<void(std::
                            .bytes = count_in(replies[3 * i + 2]),
                            .length = std::nullopt});
     }
-    self->add_lengths(std::move(described), use);
+    self->fetch_value_lengths(std::move(described), use);
   });
 }
 
-void KeyReader::add_lengths(std::vector<KeyDescription> keys, std::function<void(std::vector<KeyDescription>)> use) {
+void KeyReader::fetch_value_lengths(std::vector<KeyDescription> keys,
+                                    std::function<void(std::vector<KeyDescription>)> use) {
   std::vector<Command> commands;
   std::vector<size_t> asked;
   for (size_t i = 0; i < keys.size(); ++i) {
@@ -176,7 +177,7 @@ json KeyReader::json_of(const KeyDescription& key) const {
               {"bytes", count_or_null(allows({"MEMORY", "USAGE", key.key}) ? key.bytes : std::nullopt)},
               {"length", count_or_null(length_command && allows(*length_command) ? key.length : std::nullopt)},
               {"range", range ? json(range->value) : json(nullptr)}};
-  put_bytes_as(out, "key", key.key);
+  set_json_text_or_escaped(out, "key", key.key);
   return out;
 }
 
@@ -215,13 +216,13 @@ std::string WantedKeys::scan_pattern() const {
   return text + '*';
 }
 
-json scanned_share(const std::string& cursor) {
+json scan_progress_fraction(const std::string& cursor) {
   uint64_t position = 0;
   if (!parse_whole_text(cursor, position) || position >= kScanCursorEnd) return nullptr;
   return static_cast<double>(position) / static_cast<double>(kScanCursorEnd);
 }
 
-std::string_view type_in_commands(std::string_view shown) {
+std::string_view redis_type_name_for(std::string_view shown) {
   for (const std::string_view type : {kSeriesTypeName, kDocumentTypeName, kFilterTypeName}) {
     if (shown_type(type) == shown) return type;
   }

@@ -64,7 +64,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
   void fail(const Problem& problem) const { done_(problem.reply()); }
 
  private:
-  void add_lengths(std::vector<KeyDescription> keys, std::function<void(std::vector<KeyDescription>)> use);
+  void fetch_value_lengths(std::vector<KeyDescription> keys, std::function<void(std::vector<KeyDescription>)> use);
 
   const AdminSources& sources_;
   const CallPointer call_;
@@ -77,7 +77,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 // Decodes a member of the request's body that is percent-encoded. A member that is absent is empty.
 std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name);
 // Returns what TYPE answers for a type as the API names it, such as "TSDB-TYPE" for "series".
-std::string_view type_in_commands(std::string_view shown);
+std::string_view redis_type_name_for(std::string_view shown);
 Problem invalid_cursor_problem();  // A 400 for a cursor that no page has given out.
 
 // The keys that a request's members `prefix`, `pattern` and `type` select.
@@ -90,7 +90,7 @@ struct WantedKeys {
   std::string scan_pattern() const;
 };
 // The share of a keyspace's slots that SCAN has passed at this cursor. Null: that is not known.
-nlohmann::json scanned_share(const std::string& cursor);
+nlohmann::json scan_progress_fraction(const std::string& cursor);
 
 // The handlers of POST /v1/keys/list (key_listing.cc), /v1/keys/count (key_counts.cc) and /v1/keys/value
 // (value_pages.cc).

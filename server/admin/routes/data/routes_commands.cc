@@ -36,7 +36,7 @@ json take_reply_json(std::string_view& bytes, size_t depth) {
   if (depth == kReplyDepthMax || read_reply_head(bytes, head) != ReplyState::kComplete) {
     const size_t line_end = bytes.starts_with('$') ? bytes.find('\n') : std::string_view::npos;
     json out = {{"type", line_end != std::string_view::npos ? "string" : "unknown"}, {"cut", true}};
-    if (line_end != std::string_view::npos) put_bytes_as(out, "text", bytes.substr(line_end + 1));
+    if (line_end != std::string_view::npos) set_json_text_or_escaped(out, "text", bytes.substr(line_end + 1));
     bytes = {};
     return out;
   }
@@ -48,7 +48,7 @@ json take_reply_json(std::string_view& bytes, size_t depth) {
     while (items.size() < head.children && !bytes.empty()) items.push_back(take_reply_json(bytes, depth + 1));
     if (items.size() < head.children) out["cut"] = true;
   } else if (type != "nil") {
-    put_bytes_as(out, "text", type == "integer" ? std::to_string(head.number) : std::string(head.text));
+    set_json_text_or_escaped(out, "text", type == "integer" ? std::to_string(head.number) : std::string(head.text));
   }
   return out;
 }

@@ -24,7 +24,7 @@ std::string parameter_text(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr ? *call.text(name) : "";
 }
 
-std::string link_to(const RouteCall& call, std::string_view bound, const std::string& key) {
+std::string next_page_link_header(const RouteCall& call, std::string_view bound, const std::string& key) {
   std::string link = fmt::format("</v1/keyspaces/{}/keys?{}={}", *call.text("name"), bound, percent_encode(key));
   for (const auto& [name, value] : call.parameters) {
     if (name != "name" && name != bound) link += fmt::format("&{}={}", name, percent_encode(value));
@@ -40,10 +40,10 @@ AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>
   for (size_t at = 0; at + step <= reply->size(); at += step) {
     json& item = list.emplace_back(json::object());
     last = (*reply)[at].value_or("");
-    put_bytes_as(item, "key", last);
+    set_json_text_or_escaped(item, "key", last);
     if (step == 1) continue;
     if (const std::optional<std::string_view>& value = (*reply)[at + 1]) {
-      put_bytes_as(item, "value", *value);
+      set_json_text_or_escaped(item, "value", *value);
     } else {
       item["value"] = nullptr;
     }
@@ -51,7 +51,8 @@ AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>
   AdminReply answer = json_reply(list);
   const bool reverse = is_parameter_true(call, "reverse");
   if (list.size() == call.number("limit").value_or(kUsualKeys) && !(reverse && last.empty()))
-    answer.headers.emplace_back("Link", reverse ? link_to(call, "end", last) : link_to(call, "start", last + '\0'));
+    answer.headers.emplace_back(
+        "Link", reverse ? next_page_link_header(call, "end", last) : next_page_link_header(call, "start", last + '\0'));
   return answer;
 }
 
@@ -76,8 +77,8 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
   if (is_parameter_true(*call, "reverse")) words.emplace_back("REV");
   if (is_parameter_true(*call, "values")) words.emplace_back("WITHVALUES");
   if (const auto refused = problem_if_acl_denies(s, *call, *id, {words})) return done(refused->reply());
-  s.node->walk(*id, words,
-               [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
+  s.node->run_key_range_command(
+      *id, words, [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
 }
 
 // These only read. They are POSTs because a key may be longer than a request line.

@@ -146,7 +146,7 @@ void remote_read(const RemotePointer& call) {
 }
 
 // Answers 415 for an unsupported protocol version or for zstd, which makes the sender fall back to a supported format.
-std::optional<Problem> refuse_format(const AdminRequest& request, bool writes) {
+std::optional<Problem> problem_if_unsupported_format(const AdminRequest& request, bool writes) {
   const std::string type = ascii_lower(*request.header("content-type"));
   if (type.contains("proto=") && !type.contains("prometheus.writerequest") &&
       !type.contains("prometheus.readrequest") && !(writes && is_write_of_version_two(request)))
@@ -160,8 +160,9 @@ std::optional<Problem> refuse_format(const AdminRequest& request, bool writes) {
 
 Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*work)(const RemotePointer&)) {
   return [&sources, requests_max, work, flight = std::make_shared<InFlight>()](CallPointer call, AdminDone done) {
-    if (const auto refused = refuse_format(call->request, work == &remote_write)) return done(refused->reply());
-    const Result<size_t> bytes = prometheus::unpacked_bytes(call->request.body);
+    if (const auto refused = problem_if_unsupported_format(call->request, work == &remote_write))
+      return done(refused->reply());
+    const Result<size_t> bytes = prometheus::uncompressed_body_size(call->request.body);
     if (!bytes) return done(problem_of(bytes.error()).reply());
     if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax) {
       sources.prometheus->busy.add();

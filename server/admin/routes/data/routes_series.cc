@@ -18,11 +18,11 @@ constexpr uint64_t kUsualSeries = 100, kListedSeriesMax = 1000, kUsualWidth = 50
 
 json series_json(std::string_view key, const series::Labels& labels) {
   json object = {{"labels", json::array()}};
-  put_bytes_as(object, "key", key);
+  set_json_text_or_escaped(object, "key", key);
   for (const auto& [name, value] : labels) {
     json& label = object["labels"].emplace_back(json::object());
-    put_bytes_as(label, "name", name);
-    put_bytes_as(label, "value", value);
+    set_json_text_or_escaped(label, "name", name);
+    set_json_text_or_escaped(label, "value", value);
   }
   return object;
 }

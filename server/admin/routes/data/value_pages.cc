@@ -59,7 +59,7 @@ std::string_view truncate_at_utf8_boundary(std::string_view text, size_t most) {
 
 json excerpt_json(std::string_view text, uint64_t whole_bytes) {
   json out = {{"bytes", whole_bytes}, {"cut", text.size() < whole_bytes}};
-  put_bytes_as(out, "text", text);
+  set_json_text_or_escaped(out, "text", text);
   return out;
 }
 
@@ -227,7 +227,7 @@ void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValueP
   reader.answer(std::move(body));
 }
 
-void answer_with_groups(const std::shared_ptr<KeyReader>& reader, const KeyDescription& key, ValuePage page) {
+void add_stream_groups_and_answer(const std::shared_ptr<KeyReader>& reader, const KeyDescription& key, ValuePage page) {
   const KeyReader::Command command{"XINFO", "GROUPS", key.key};
   if (key.type != "stream" || !reader->allows(command)) return answer_with_page(*reader, key, std::move(page));
   reader->read({command}, [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
@@ -247,7 +247,7 @@ void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager&
       return read_value_page(reader, pager, std::move(question));
     }
     if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
-    answer_with_groups(reader, question.key, pager.page(question, reply));
+    add_stream_groups_and_answer(reader, question.key, pager.page(question, reply));
   });
 }
 

@@ -17,7 +17,8 @@ namespace {
 constexpr uint32_t kBenchDelayMsMax = 100;
 
 template <class Number>
-Result<Number> bench_number(const CliInput& input, std::string_view option, Number usual, Number low, Number high) {
+Result<Number> parse_bench_number_option(const CliInput& input, std::string_view option, Number usual, Number low,
+                                         Number high) {
   if (!input.has(option)) return usual;
   const std::string text = input.text(option);
   Number number{};
@@ -28,8 +29,8 @@ Result<Number> bench_number(const CliInput& input, std::string_view option, Numb
 
 // Returns the items of `all` that the option lists, in the order of `all`. Without the option it returns every item.
 template <class Item, class NameOf>
-Result<std::vector<Item>> bench_choice(const CliInput& input, std::string_view option, std::span<const Item> all,
-                                       NameOf name_of) {
+Result<std::vector<Item>> parse_bench_list_option(const CliInput& input, std::string_view option,
+                                                  std::span<const Item> all, NameOf name_of) {
   std::vector<Item> chosen(all.begin(), all.end());
   const auto given = input.given.find(option);
   if (given == input.given.end()) return chosen;
@@ -48,7 +49,7 @@ Result<std::vector<Item>> bench_choice(const CliInput& input, std::string_view o
   return chosen;
 }
 
-std::vector<CliArgument> with_output(std::vector<CliArgument> arguments) {
+std::vector<CliArgument> with_output_options(std::vector<CliArgument> arguments) {
   arguments.push_back({"--json", "", "print JSON, not tables"});
   arguments.push_back({"--out", "FILE", "also write the JSON there, for the page /protocols of the console"});
   return arguments;
@@ -57,39 +58,43 @@ std::vector<CliArgument> with_output(std::vector<CliArgument> arguments) {
 }  // namespace
 
 std::vector<CliArgument> protocols_arguments() {
-  return with_output({{"--delay", "MS", "of the links between sites, each way (0)"},
-                      {"--only", "PART,...", "of speed, neighbours, kills and cuts (all)", false, true},
-                      {"--keyspaces", "NAME,...", "such as raft,raft-memory,quorum-r1-w1 (all eleven)", false, true},
-                      {"--seconds", "S", "of the load on one keyspace in one round (0.5)"},
-                      {"--rounds", "N", "speeds are medians of this many rounds (5)"},
-                      {"--faults", "N", "number of kills, and of network partitions (3)"}});
+  return with_output_options(
+      {{"--delay", "MS", "of the links between sites, each way (0)"},
+       {"--only", "PART,...", "of speed, neighbours, kills and cuts (all)", false, true},
+       {"--keyspaces", "NAME,...", "such as raft,raft-memory,quorum-r1-w1 (all eleven)", false, true},
+       {"--seconds", "S", "of the load on one keyspace in one round (0.5)"},
+       {"--rounds", "N", "speeds are medians of this many rounds (5)"},
+       {"--faults", "N", "number of kills, and of network partitions (3)"}});
 }
 
 Result<BenchPlan> protocols_plan(const CliInput& input) {
   BenchPlan plan;
-  CAIRN_TRY(plan.parts, bench_choice<std::string_view>(input, "--only", kBenchParts, std::identity()));
-  CAIRN_TRY(plan.keyspaces, bench_choice<BenchKeyspace>(input, "--keyspaces", kBenchKeyspaces, &BenchKeyspace::name));
-  CAIRN_TRY(plan.delay_ms, bench_number<uint32_t>(input, "--delay", 0, 0, kBenchDelayMsMax));
-  CAIRN_TRY(const double seconds, bench_number<double>(input, "--seconds", 0.5, 0.05, 60));
+  CAIRN_TRY(plan.parts, parse_bench_list_option<std::string_view>(input, "--only", kBenchParts, std::identity()));
+  CAIRN_TRY(plan.keyspaces,
+            parse_bench_list_option<BenchKeyspace>(input, "--keyspaces", kBenchKeyspaces, &BenchKeyspace::name));
+  CAIRN_TRY(plan.delay_ms, parse_bench_number_option<uint32_t>(input, "--delay", 0, 0, kBenchDelayMsMax));
+  CAIRN_TRY(const double seconds, parse_bench_number_option<double>(input, "--seconds", 0.5, 0.05, 60));
   plan.round = static_cast<Duration>(seconds * kSecond);
-  CAIRN_TRY(plan.rounds, bench_number<unsigned>(input, "--rounds", 5, 1, 1000));
-  CAIRN_TRY(plan.faults, bench_number<unsigned>(input, "--faults", 3, 1, 1000));
+  CAIRN_TRY(plan.rounds, parse_bench_number_option<unsigned>(input, "--rounds", 5, 1, 1000));
+  CAIRN_TRY(plan.faults, parse_bench_number_option<unsigned>(input, "--faults", 3, 1, 1000));
   return plan;
 }
 
 std::vector<CliArgument> compaction_arguments() {
-  return with_output({{"--workloads", "NAME,...", "of uniform, zipf, insert, delete and ttl (all)", false, true},
-                      {"--strategies", "NAME,...", "of stcs, lcs, twcs and ics (all)", false, true},
-                      {"--memtables", "N", "the keys would fill this many (512)"}});
+  return with_output_options(
+      {{"--workloads", "NAME,...", "of uniform, zipf, insert, delete and ttl (all)", false, true},
+       {"--strategies", "NAME,...", "of stcs, lcs, twcs and ics (all)", false, true},
+       {"--memtables", "N", "the keys would fill this many (512)"}});
 }
 
 Result<CompactionBenchPlan> compaction_plan(const CliInput& input) {
   const auto name_of = [](auto kind) { return storage::to_string(kind); };
   CompactionBenchPlan plan;
-  CAIRN_TRY(plan.workloads, bench_choice<storage::Workload>(input, "--workloads", storage::kWorkloads, name_of));
+  CAIRN_TRY(plan.workloads,
+            parse_bench_list_option<storage::Workload>(input, "--workloads", storage::kWorkloads, name_of));
   CAIRN_TRY(plan.strategies,
-            bench_choice<storage::StrategyKind>(input, "--strategies", storage::kStrategyKinds, name_of));
-  CAIRN_TRY(plan.memtables, bench_number<uint64_t>(input, "--memtables", 512, 4, 4096));
+            parse_bench_list_option<storage::StrategyKind>(input, "--strategies", storage::kStrategyKinds, name_of));
+  CAIRN_TRY(plan.memtables, parse_bench_number_option<uint64_t>(input, "--memtables", 512, 4, 4096));
   return plan;
 }
 

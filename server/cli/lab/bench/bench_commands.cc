@@ -31,7 +31,7 @@ void print_bench_message(const std::string& text) {
   (void)std::fputs(("cairnd bench: " + terminal_text(text) + "\n").c_str(), stderr);
 }
 
-int refuse_bench(const Error& error) {
+int report_bench_failure(const Error& error) {
   print_bench_message(LabCluster::interrupted() ? "interrupted" : error.message);
   return LabCluster::interrupted() ? kExitBenchInterrupted : rig_exit_code(error);
 }
@@ -83,8 +83,10 @@ void set_up_signals_for_cleanup() {
 Result<BenchReport> bench_protocols(const CliInput& input) {
   CAIRN_TRY(const BenchPlan plan, protocols_plan(input));
   CAIRN_TRY_VOID(check_out_file(input));
-  const std::map<std::string_view, decltype(&measure_speed)> parts{
-      {"speed", measure_speed}, {"neighbours", measure_neighbours}, {"kills", measure_kills}, {"cuts", measure_cuts}};
+  const std::map<std::string_view, decltype(&measure_speed)> parts{{"speed", measure_speed},
+                                                                   {"neighbours", measure_neighbours},
+                                                                   {"kills", measure_kills},
+                                                                   {"cuts", measure_network_partitions}};
   set_up_signals_for_cleanup();
   BenchScores scores;
   for (size_t i = 0; i < plan.parts.size(); ++i) {
@@ -124,7 +126,7 @@ CliCommand bench_command(std::string_view name, std::string_view summary, std::v
                          Result<BenchReport> (*measure)(const CliInput&)) {
   return {.name = name, .summary = summary, .arguments = std::move(arguments), .run = [measure](const CliInput& input) {
             const Result<BenchReport> report = measure(input);
-            return report ? show_report(input, *report) : refuse_bench(report.error());
+            return report ? show_report(input, *report) : report_bench_failure(report.error());
           }};
 }
 

@@ -49,7 +49,7 @@ std::vector<BenchSection> protocol_sections() {
             {"cut_stale", "stale"}}}};
 }
 
-std::string protocols_setting(const BenchPlan& plan, const BenchMachine& machine) {
+std::string describe_benchmark_setup(const BenchPlan& plan, const BenchMachine& machine) {
   const auto has = [&](std::string_view part) { return std::ranges::count(plan.parts, part) > 0; };
   std::string text = fmt::format("Three sites, {} ms apart each way, on one machine with {} and {}.", plan.delay_ms,
                                  count_text(machine.cores, "core"), machine.in_memory ? "files in memory" : "one disk");
@@ -97,7 +97,7 @@ BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine,
     row["name"] = keyspace.name;
     rows.push_back(std::move(row));
   }
-  return report_of(protocols_setting(plan, machine), "protocols", std::move(rows), protocol_sections());
+  return report_of(describe_benchmark_setup(plan, machine), "protocols", std::move(rows), protocol_sections());
 }
 
 BenchReport compaction_report(const std::string& setting, const nlohmann::json& rows) {

@@ -40,7 +40,7 @@ class FaultRound {
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, struck_at_, kWritesDuringFault, "after the fault"));
     for (FaultProbes& clients : witnesses_) clients.stop();
     ended_at_ = rig_.now();
-    if (fault_ == BenchFault::kKill) CAIRN_TRY_VOID(rig_.switch_node(NodeSwitch::kStart, node(0).number));
+    if (fault_ == BenchFault::kKill) CAIRN_TRY_VOID(rig_.apply_node_process_action(NodeSwitch::kStart, node(0).number));
     CAIRN_TRY_VOID(cluster_.heal_links_and_wait());
     CAIRN_TRY_VOID(wait_for_replies("the last replies"));
     for (FaultProbes& clients : witnesses_) clients.verify_acknowledged_writes();
@@ -72,7 +72,7 @@ class FaultRound {
 
   Result<void> inject_fault() {
     CAIRN_TRY_VOID(fault_ == BenchFault::kKill
-                       ? rig_.switch_node(NodeSwitch::kKill, node(0).number)
+                       ? rig_.apply_node_process_action(NodeSwitch::kKill, node(0).number)
                        : rig_.change_links({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
     struck_at_ = rig_.now();
     return {};
@@ -154,7 +154,7 @@ Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores) {
   return measure_faults(plan, BenchFault::kKill, scores);
 }
 
-Result<void> measure_cuts(const BenchPlan& plan, BenchScores& scores) {
+Result<void> measure_network_partitions(const BenchPlan& plan, BenchScores& scores) {
   return measure_faults(plan, BenchFault::kCut, scores);
 }
 

@@ -11,6 +11,6 @@ namespace cairn::server {
 Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores);
 // Measures a network partition: one site loses its links to the two others. That site has a second node, which can
 // stand in for a replica.
-Result<void> measure_cuts(const BenchPlan& plan, BenchScores& scores);
+Result<void> measure_network_partitions(const BenchPlan& plan, BenchScores& scores);
 
 }  // namespace cairn::server

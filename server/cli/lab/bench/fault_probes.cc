@@ -38,10 +38,11 @@ std::string FaultProbes::failure() const {
 }
 
 void FaultProbes::start() {
-  for (const FaultSide side : {FaultSide::kStruck, FaultSide::kSpared}) write(side, at(side).writer);
+  for (const FaultSide side : {FaultSide::kStruck, FaultSide::kSpared})
+    write_probe_keys_repeatedly(side, at(side).writer);
 }
 
-void FaultProbes::write(FaultSide side, BenchConnection& connection) {
+void FaultProbes::write_probe_keys_repeatedly(FaultSide side, BenchConnection& connection) {
   if (stopped_ || !connection.failure().empty()) return;
   const size_t number = history_.begin_write(side, rig_.now());
   ++unanswered_;
@@ -50,13 +51,13 @@ void FaultProbes::write(FaultSide side, BenchConnection& connection) {
     if (reply.type == '+') {
       history_.acknowledge(number, rig_.now());
       at(other_side(side)).unread = number;
-      read(at(other_side(side)));
+      read_back_latest_write(at(other_side(side)));
     }
-    connection.after(kWitnessPause, [this, side, &connection] { write(side, connection); });
+    connection.after(kWitnessPause, [this, side, &connection] { write_probe_keys_repeatedly(side, connection); });
   });
 }
 
-void FaultProbes::read(Side& side) {
+void FaultProbes::read_back_latest_write(Side& side) {
   if (stopped_ || side.reading || !side.unread) return;
   const size_t number = *side.unread;
   side.unread.reset();
@@ -64,7 +65,7 @@ void FaultProbes::read(Side& side) {
   side.reader.send({"GET", key_of(number)}, [this, &side, number, began = rig_.now()](const ReplyHead& reply) {
     if (reply.type != '-') history_.read(number, began, has_value(reply));
     side.reading = false;
-    read(side);
+    read_back_latest_write(side);
   });
 }
 

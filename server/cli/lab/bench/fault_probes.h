@@ -27,7 +27,7 @@ class FaultProbes {
   void start();
   // Starts another writer at the node that the fault does not hit. Call it when the fault begins, because the first
   // writer may be stuck in the middle of a write.
-  void add_writer() { write(FaultSide::kSpared, latecomer_); }
+  void add_writer() { write_probe_keys_repeatedly(FaultSide::kSpared, latecomer_); }
   void stop() { stopped_ = true; }  // Commands that are under way still enter the history.
 
   // After stop(), and when all is well again: asks all replicas for each acknowledged write, until they answer.
@@ -45,8 +45,8 @@ class FaultProbes {
   };
   Side& at(FaultSide side) { return side == FaultSide::kStruck ? struck_ : spared_; }
   std::string key_of(size_t write) const { return places_.prefix + std::to_string(write); }
-  void write(FaultSide side, BenchConnection& connection);
-  void read(Side& side);
+  void write_probe_keys_repeatedly(FaultSide side, BenchConnection& connection);
+  void read_back_latest_write(Side& side);
   void verify_write(size_t write);
 
   LabCluster& rig_;

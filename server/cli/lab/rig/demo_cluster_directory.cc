@@ -85,7 +85,7 @@ DemoClusterDirectory::~DemoClusterDirectory() {
 
 fs::path DemoClusterDirectory::file(unsigned i) const { return dir_ / fmt::format("node{}", i) / "cairn.yaml"; }
 
-Result<void> DemoClusterDirectory::resume() {
+Result<void> DemoClusterDirectory::load_existing_cluster_settings() {
   const auto first = config::load({file(1).string(), {}, {}});
   if (!first) return demo_usage_error(first.error().message);
   count_ = 1;
@@ -124,7 +124,7 @@ Result<void> DemoClusterDirectory::check_options() const {
 Result<void> DemoClusterDirectory::prepare() {
   resumed_ = !options_.ephemeral && fs::exists(file(1));
   if (resumed_) {
-    CAIRN_TRY_VOID(resume());
+    CAIRN_TRY_VOID(load_existing_cluster_settings());
   } else {
     count_ = options_.nodes.value_or(count_);
     port_ = options_.port.value_or(port_);
@@ -145,12 +145,12 @@ Result<void> DemoClusterDirectory::prepare() {
     CAIRN_TRY_VOID(certs.create_missing_certificates({}, CertsFolder::kAuthorityLifetime));
   }
   const bool changes = !resumed_ || options_.tls || !options_.settings.empty() || !options_.sites.empty();
-  for (unsigned i = 1; i <= count_ && changes; ++i) CAIRN_TRY_VOID(write_file(i));
-  for (unsigned i = 1; i <= count_; ++i) CAIRN_TRY_VOID(read_node(i));
+  for (unsigned i = 1; i <= count_ && changes; ++i) CAIRN_TRY_VOID(write_node_config(i));
+  for (unsigned i = 1; i <= count_; ++i) CAIRN_TRY_VOID(load_node_config(i));
   return {};
 }
 
-Result<void> DemoClusterDirectory::write_file(unsigned i) const {
+Result<void> DemoClusterDirectory::write_node_config(unsigned i) const {
   const std::string path = file(i).string();
   std::error_code error;
   fs::create_directories(file(i).parent_path(), error);
@@ -218,7 +218,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
     set_yaml(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
     set_yaml(root, "admin.listen", on_loopback(port + kDemoAdminPorts));
     if (!site.empty()) set_yaml(root, "cluster.zone", site);
-    if (std::ofstream(file(number)) << root << "\n" << std::flush) made = read_node(number);
+    if (std::ofstream(file(number)) << root << "\n" << std::flush) made = load_node_config(number);
   } catch (const YAML::Exception& e) {
     made = demo_usage_error(file(1).string() + ": " + e.what());
   }
@@ -231,7 +231,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
 }
 
 // The nodes inherit this process's environment, so its settings apply to all of them.
-Result<void> DemoClusterDirectory::read_node(unsigned i) {
+Result<void> DemoClusterDirectory::load_node_config(unsigned i) {
   const auto loaded = config::load({file(i).string(), {}, process_environment()});
   if (!loaded) return demo_usage_error(loaded.error().message);
   if (options_.lab && loaded->tls.peer_step >= config::PeerTls::kDial)

@@ -67,10 +67,10 @@ class DemoClusterDirectory {
 
  private:
   std::filesystem::path file(unsigned i) const;
-  Result<void> resume();
+  Result<void> load_existing_cluster_settings();
   Result<void> check_options() const;
-  Result<void> write_file(unsigned i) const;
-  Result<void> read_node(unsigned i);
+  Result<void> write_node_config(unsigned i) const;
+  Result<void> load_node_config(unsigned i);
 
   DemoOptions options_;
   std::filesystem::path dir_;

@@ -83,7 +83,7 @@ bool LabCluster::interrupted() { return g_interrupted; }
 void LabCluster::poll_node_processes() {
   for (RigNode& node : nodes_) {
     if (!node.process.poll_for_exit()) continue;
-    disconnect(node);
+    close_proxied_connections(node);
     if (ended_) ended_(node);
   }
   executor().run_after(kWatchEvery, [this] { poll_node_processes(); });
@@ -157,13 +157,13 @@ const RigNode* LabCluster::first_dead() const {
   return dead == nodes_.end() ? nullptr : &*dead;
 }
 
-void LabCluster::disconnect(RigNode& node) {
+void LabCluster::close_proxied_connections(RigNode& node) {
   if (!node.relay) return;
   node.relay->close();
   for (RigNode& other : nodes_) other.relay->drop_from(node.number);
 }
 
-Result<std::string> LabCluster::switch_node(NodeSwitch what, uint64_t number) {
+Result<std::string> LabCluster::apply_node_process_action(NodeSwitch what, uint64_t number) {
   using State = NodeProcess::State;
   const auto node = std::ranges::find(nodes_, number, &RigNode::number);
   if (node == nodes_.end()) {
@@ -178,7 +178,7 @@ Result<std::string> LabCluster::switch_node(NodeSwitch what, uint64_t number) {
   };
   if (what == NodeSwitch::kKill && state != State::kDead) {
     node->process.kill();
-    disconnect(*node);
+    close_proxied_connections(*node);
     return done("killed");
   }
   if (what == NodeSwitch::kPause && state == State::kRunning) {

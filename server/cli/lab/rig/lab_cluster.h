@@ -52,7 +52,7 @@ class LabCluster {
 
   // Both return a line on what they have done. They fail with kNotFound if there is no such node, and with kUnavailable
   // if its present state does not allow the change.
-  Result<std::string> switch_node(NodeSwitch what, uint64_t number);
+  Result<std::string> apply_node_process_action(NodeSwitch what, uint64_t number);
   Result<std::string> change_links(const LinkChange& change);
   // Starts one more node of a lab. `files` are those of the constructor. `done` runs once: when the node has joined the
   // cluster, or after some seconds.
@@ -77,7 +77,7 @@ class LabCluster {
   void register_node(const DemoNode& place, uint64_t number);
   void await_join(Instant answer_by, Added done);
   Result<void> spawn(RigNode& node);
-  void disconnect(RigNode& node);
+  void close_proxied_connections(RigNode& node);
   void poll_node_processes();
   void run_ready_handlers();
 

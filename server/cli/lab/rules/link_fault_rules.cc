@@ -11,7 +11,7 @@ namespace {
 
 Error invalid_link_error(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
-std::string link_effect(const LinkChange& change, size_t count, std::string_view where) {
+std::string describe_link_change(const LinkChange& change, size_t count, std::string_view where) {
   const std::string links = fmt::format("{} {}{}", count, count == 1 ? "link" : "links", where);
   if (change.kind == LinkChange::Kind::kHeal) return "healed " + links;
   if (change.kind != LinkChange::Kind::kDelay) return "cut " + links;
@@ -26,7 +26,7 @@ LabLink LinkFaultRules::between(uint64_t from, uint64_t to) const {
   return found == links_.end() ? LabLink{} : found->second;
 }
 
-std::string LinkFaultRules::choices(bool site_only) const {
+std::string LinkFaultRules::describe_valid_sides(bool site_only) const {
   std::vector<uint64_t> nodes;
   std::set<std::string> sites;
   for (const auto& [node, site] : sites_) {
@@ -47,7 +47,7 @@ Result<LinkFaultRules::Side> LinkFaultRules::side(std::string_view word, bool si
   if (!found.nodes.empty()) return found;
   constexpr size_t kQuotedMax = 64;
   return invalid_link_error(fmt::format("there is no {} '{}'; {}", site_only ? "site" : "node or site",
-                                        word.substr(0, kQuotedMax), choices(site_only)));
+                                        word.substr(0, kQuotedMax), describe_valid_sides(site_only)));
 }
 
 LinkFaultRules::Side LinkFaultRules::others(const Side& side) const {
@@ -68,7 +68,7 @@ std::vector<LinkFaultRules::Pair> LinkFaultRules::all_pairs(bool across_sites) c
   return pairs;
 }
 
-void LinkFaultRules::change_direction(const Pair& pair, const LinkChange& change) {
+void LinkFaultRules::apply_to_one_direction(const Pair& pair, const LinkChange& change) {
   switch (change.kind) {
     case LinkChange::Kind::kCut:
     case LinkChange::Kind::kPart: links_[pair].cut = true; break;
@@ -79,8 +79,8 @@ void LinkFaultRules::change_direction(const Pair& pair, const LinkChange& change
 
 void LinkFaultRules::change_links(const std::vector<Pair>& pairs, const LinkChange& change) {
   for (const auto& [from, to] : pairs) {
-    change_direction({from, to}, change);
-    if (!change.one_way) change_direction({to, from}, change);
+    apply_to_one_direction({from, to}, change);
+    if (!change.one_way) apply_to_one_direction({to, from}, change);
   }
 }
 
@@ -90,11 +90,11 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
     return invalid_link_error(fmt::format("a delay is at most {} ms", kLinkDelayMsMax));
   if (change.a.empty()) {
     if (parts || change.kind == LinkChange::Kind::kCut || !change.b.empty())
-      return invalid_link_error("the first side is missing; " + choices(parts));
+      return invalid_link_error("the first side is missing; " + describe_valid_sides(parts));
     const std::vector<Pair> pairs = all_pairs(delays);
     if (delays && pairs.empty()) return invalid_link_error("all nodes are in one site: name the nodes");
     change_links(pairs, change);
-    return link_effect(change, pairs.size(), delays ? " between sites" : "");
+    return describe_link_change(change, pairs.size(), delays ? " between sites" : "");
   }
   CAIRN_TRY(const Side a, side(change.a, parts));
   CAIRN_TRY(const Side b, change.b.empty() ? Result<Side>(others(a)) : side(change.b, parts));
@@ -108,7 +108,7 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
                                            : fmt::format(" between {} and {}", a.name, b.name);
   if (pairs.empty()) return invalid_link_error("there is no link" + where);
   change_links({pairs.begin(), pairs.end()}, change);
-  return link_effect(change, pairs.size(), where);
+  return describe_link_change(change, pairs.size(), where);
 }
 
 }  // namespace cairn::server

@@ -48,10 +48,10 @@ class LinkFaultRules {
   };
   Result<Side> side(std::string_view word, bool site_only) const;
   Side others(const Side& side) const;
-  std::string choices(bool site_only) const;
+  std::string describe_valid_sides(bool site_only) const;
   std::vector<Pair> all_pairs(bool across_sites) const;
   void change_links(const std::vector<Pair>& pairs, const LinkChange& change);
-  void change_direction(const Pair& pair, const LinkChange& change);
+  void apply_to_one_direction(const Pair& pair, const LinkChange& change);
 
   std::map<uint64_t, std::string> sites_;  // The site of each node.
   std::map<Pair, LabLink> links_;

@@ -57,7 +57,7 @@ void Gathering::insert(std::string_view rank, std::string encoded) {
   rows_.erase(worst);
 }
 
-Gathering::Group& Gathering::group(std::string_view values) {
+Gathering::Group& Gathering::find_or_create_group(std::string_view values) {
   const auto found = groups_.lower_bound(values);
   if (found != groups_.end() && found->first == values) return found->second;
   Group& made = groups_.emplace_hint(found, values, Group())->second;
@@ -93,7 +93,7 @@ void Gathering::add_to_groups(const Row& row, std::string_view order, Work& work
   }
   for (const std::string& name : names) {
     if (!work.add(2, name.size())) return;
-    Group& reductions = group(name);
+    Group& reductions = find_or_create_group(name);
     for (size_t at = 0; at < reductions.size(); ++at) {
       const Reducer& reducer = stage_.reducers[at];
       size_t bytes = reducer.kind == Reducer::Kind::kCount ? 0 : cost(reducer.slot) + order.size();
@@ -130,7 +130,7 @@ bool Gathering::merge(std::string_view page) {
       if (const std::string_view encoded = in.bytes(); ranks_within_limit(name)) insert(name, std::string(encoded));
       continue;
     }
-    for (const auto& reduction : group(name)) {
+    for (const auto& reduction : find_or_create_group(name)) {
       bytes_ -= reduction->bytes();
       reduction->merge(in);
       bytes_ += reduction->bytes();

@@ -38,7 +38,7 @@ class Gathering {
 
   bool ranks_within_limit(std::string_view rank) const;
   void insert(std::string_view rank, std::string encoded);
-  Group& group(std::string_view values);
+  Group& find_or_create_group(std::string_view values);
   void add_to_groups(const Row& row, std::string_view order, Work& work);
 
   const Stage& stage_;

@@ -18,7 +18,7 @@ Lookup numbers_lookup(const Clause& clause) {
 bool is_empty_lookup(const Lookup& lookup) { return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty(); }
 
 // A field of a hash has one number, which must lie in all intervals: `@n>5 @n<9` needs only what they share.
-void join_intervals(const Definition& index, std::vector<Lookup>& parts) {
+void intersect_intervals_per_field(const Definition& index, std::vector<Lookup>& parts) {
   Lookup* first[kFieldsMax] = {};
   for (Lookup& part : parts) {
     if (part.kind != Lookup::Kind::kInterval) continue;
@@ -34,7 +34,7 @@ void join_intervals(const Definition& index, std::vector<Lookup>& parts) {
   }
 }
 
-Lookup joined_lookup(const Definition& index, const Clause& clause, Lookup::Kind kind) {
+Lookup lookup_for_compound_clause(const Definition& index, const Clause& clause, Lookup::Kind kind) {
   Lookup whole{kind};
   for (const Clause& part : clause.parts) {
     Lookup lookup = lookup_of(index, part);
@@ -44,7 +44,7 @@ Lookup joined_lookup(const Definition& index, const Clause& clause, Lookup::Kind
       for (Lookup& inner : lookup.parts) whole.parts.push_back(std::move(inner));
     }
   }
-  if (kind == Lookup::Kind::kEach && !index.on_json) join_intervals(index, whole.parts);
+  if (kind == Lookup::Kind::kEach && !index.on_json) intersect_intervals_per_field(index, whole.parts);
   const size_t open = std::erase_if(whole.parts, [](const Lookup& part) { return part.kind == Lookup::Kind::kAll; });
   if (kind == Lookup::Kind::kEither ? open > 0 : whole.parts.empty()) return {};
   if (std::ranges::any_of(whole.parts, is_empty_lookup)) return {Lookup::Kind::kEither};
@@ -58,10 +58,10 @@ Lookup lookup_of(const Definition& index, const Clause& query) {
   using enum Clause::Kind;
   switch (query.kind) {
     case kEach:
-    case kPhrase: return joined_lookup(index, query, Lookup::Kind::kEach);
-    case kEither: return joined_lookup(index, query, Lookup::Kind::kEither);
-    case kMissing: return {Lookup::Kind::kTerm, missing_term(query.field)};
-    case kExact: return {Lookup::Kind::kTerm, piece_term(query.field, query.text)};
+    case kPhrase: return lookup_for_compound_clause(index, query, Lookup::Kind::kEach);
+    case kEither: return lookup_for_compound_clause(index, query, Lookup::Kind::kEither);
+    case kMissing: return {Lookup::Kind::kTerm, term_for_missing_field(query.field)};
+    case kExact: return {Lookup::Kind::kTerm, word_or_tag_term(query.field, query.text)};
     case kPrefix: return prefix_lookup(query.field, query.text);
     case kNumbers: return numbers_lookup(query);
     case kCircle: return circle_lookup(query.field, query.center, query.high);

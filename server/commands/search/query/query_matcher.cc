@@ -10,7 +10,7 @@
 namespace cairn::server::search {
 namespace {
 
-bool lies_within(const Clause& clause, std::string_view value) {
+bool is_in_range_or_radius(const Clause& clause, std::string_view value) {
   if (clause.kind == Clause::Kind::kNumbers) {
     const auto number = number_in(value);
     return number && (clause.low_open ? *number > clause.low : *number >= clause.low) &&
@@ -62,13 +62,14 @@ bool QueryMatcher::matches(const Clause& clause) {
   const FieldValues& found = values(clause.field);
   if (found.items().empty() || clause.kind == kMissing) return found.items().empty() && clause.kind == kMissing;
   if (found.bytes() > kIndexedBytesMax || !work_->add(1)) return false;
-  if (clause.kind < kNumbers) return has_piece(clause);
+  if (clause.kind < kNumbers) return has_matching_word_or_tag(clause);
   if (clause.kind == kVectorRange) {
     const std::optional<double> distance = clause.vector->distance_to(found, *work_);
     return distance && *distance <= clause.high;
   }
   work_->add(found.items().size(), found.bytes());
-  return std::ranges::any_of(found.items(), [&](std::string_view value) { return lies_within(clause, value); });
+  return std::ranges::any_of(found.items(),
+                             [&](std::string_view value) { return is_in_range_or_radius(clause, value); });
 }
 
 void QueryMatcher::split_values(size_t field) {
@@ -85,7 +86,7 @@ void QueryMatcher::split_values(size_t field) {
   work_->add(split.pieces.size() / 8, values_[field].bytes());
 }
 
-bool QueryMatcher::has_piece(const Clause& clause) {
+bool QueryMatcher::has_matching_word_or_tag(const Clause& clause) {
   using enum Clause::Kind;
   const size_t bytes = values_[clause.field].bytes();
   Split& split = split_[clause.field];

@@ -30,7 +30,7 @@ class QueryMatcher {
 
   bool matches(const Clause& clause);
   void split_values(size_t field);
-  bool has_piece(const Clause& clause);
+  bool has_matching_word_or_tag(const Clause& clause);
   bool has_phrase(const Clause& phrase, std::span<const std::string_view> words);
 
   const Definition& index_;

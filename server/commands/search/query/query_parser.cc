@@ -116,7 +116,7 @@ class QueryParser {
 
   bool at_plain_word() const {
     Scanner ahead = in_;
-    ahead.take_here("$");
+    ahead.take_without_skipping_blanks("$");
     const std::string_view word = ahead.word();
     const bool opens = (word == "ismissing" && ahead.peek() == '(') || (word == "w" && ahead.peek() == '\'');
     return !word.empty() && ahead.peek() != '*' && !opens;
@@ -175,7 +175,7 @@ class QueryParser {
     if (in_.peek() == '~') failure_.refuse("optional clauses (~)");
     refuse_wildcards();
     if (in_.peek() == '\'' && options_.dialect < 2) return loose_words(named);
-    if (in_.peek() == '"' || in_.peek() == '\'') return phrase(named, in_.quotation());
+    if (in_.peek() == '"' || in_.peek() == '\'') return phrase(named, in_.read_quoted_text());
     if (!named && in_.peek() == '*' && !begins_word(in_.peek(1))) {
       in_.skip(1);
       count(1);
@@ -252,11 +252,11 @@ class QueryParser {
   }
 
   Part word(Named named) {
-    const bool star_before = in_.take_here("*"), given = in_.take_here("$");
+    const bool star_before = in_.take_without_skipping_blanks("*"), given = in_.take_without_skipping_blanks("$");
     std::string_view text = in_.word();
     if (text.empty()) in_.syntax_error();
     if (given) text = parameter(text);
-    Clause clause{pattern(star_before, in_.take_here("*"))};
+    Clause clause{pattern(star_before, in_.take_without_skipping_blanks("*"))};
     if (clause.kind == kExact) return phrase(named, text);
     clause.text = given ? std::string(text) : unescaped(text);
     fold_case(clause.text, index_.folding);
@@ -301,8 +301,8 @@ class QueryParser {
       refuse_wildcards();
       Clause clause;
       if (in_.peek() == '"' || in_.peek() == '\'' || in_.peek() == '$') {
-        clause.text = in_.take("$") ? std::string(parameter(in_.word())) : unescaped_tag(in_.quotation());
-        star_behind = in_.take_here("*");
+        clause.text = in_.take("$") ? std::string(parameter(in_.word())) : unescaped_tag(in_.read_quoted_text());
+        star_behind = in_.take_without_skipping_blanks("*");
       } else {
         clause.text = bare_tag(star_behind);
       }
@@ -319,7 +319,7 @@ class QueryParser {
   std::string argument() {
     in_.skip_blanks();
     std::string text(in_.until(" \t\r\n,])|$"));
-    if (in_.take_here("$")) text += parameter(in_.word());
+    if (in_.take_without_skipping_blanks("$")) text += parameter(in_.word());
     if (text.empty()) in_.syntax_error();
     if (const size_t at = text.find("--"); at <= 1) text.erase(at, 2);  // `-$n` of a negative number
     return text;

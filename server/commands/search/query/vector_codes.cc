@@ -52,7 +52,7 @@ int32_t portable_inner_product(const int16_t* a, const int16_t* b, size_t groups
 }
 #endif
 
-auto fastest_product() {
+auto select_inner_product_function() {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2")) return &product_with_avx2;
 #endif
@@ -98,7 +98,7 @@ DistanceBounds::DistanceBounds(const VectorFormat& format, std::string_view blob
   cosine_error_ = 2 * moved + moved * moved + kRoundingOfDistance;
 }
 
-DistanceBounds::Interval DistanceBounds::between_cosines(double highest, double lowest, double length) const {
+DistanceBounds::Interval DistanceBounds::bounds_from_cosine_range(double highest, double lowest, double length) const {
   const double lengths = length_ * length;
   if (std::isnan(lengths)) return {-std::numeric_limits<double>::infinity(), std::numeric_limits<double>::infinity()};
   if (metric_ == Metric::kCosine) return {1 - highest, 1 - lowest};
@@ -110,10 +110,10 @@ DistanceBounds::Interval DistanceBounds::between_cosines(double highest, double 
 
 void DistanceBounds::of(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const {
   constexpr double kCosineOfProduct = 1 / (kLengthOfCodes * kLengthOfCodes);
-  const auto product = fastest_product();
+  const auto product = select_inner_product_function();
   for (size_t i = 0; i < lengths.size(); ++i, codes += codes_.size()) {
     const double cosine = product(codes_.data(), codes, codes_.size() / kCodesAtOnce) * kCosineOfProduct;
-    bounds[i] = between_cosines(cosine + cosine_error_, cosine - cosine_error_, lengths[i]);
+    bounds[i] = bounds_from_cosine_range(cosine + cosine_error_, cosine - cosine_error_, lengths[i]);
   }
 }
 

@@ -31,7 +31,7 @@ class DistanceBounds {
   void of(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const;
 
  private:
-  Interval between_cosines(double highest, double lowest, double length) const;
+  Interval bounds_from_cosine_range(double highest, double lowest, double length) const;
 
   Metric metric_ = Metric::kL2;
   std::vector<int16_t> codes_;

@@ -106,7 +106,7 @@ struct Coding {
   }
 };
 
-uint64_t wide_bits(uint64_t value) { return gamma_bits(width_of(value), kWideShift); }
+uint64_t wide_gamma_code_bits(uint64_t value) { return gamma_bits(width_of(value), kWideShift); }
 
 // Calls `visit(zeros, residue)` for each residue but 0, and returns the zeros behind the last.
 template <class Visit>
@@ -131,7 +131,7 @@ Coding cheapest_packing(Coding coding, std::span<const uint64_t> differences) {
     if (distance != 0 && (coding.factor == 0 || distance % coding.factor != 0))
       coding.factor = std::gcd(coding.factor, distance);
   }
-  coding.bits = wide_bits(zigzag(coding.base));
+  coding.bits = wide_gamma_code_bits(zigzag(coding.base));
   if (coding.factor == 0) return coding;
 
   Widths all, runs, between;
@@ -151,12 +151,12 @@ Coding cheapest_packing(Coding coding, std::span<const uint64_t> differences) {
                                          : ResiduePacking::kRuns;
   coding.shift = least == fixed_bits ? all.widest() - 1 : least == gamma.bits ? gamma.shift : other.shift;
   coding.run_shift = run.shift;
-  coding.bits += 1 + wide_bits(coding.factor - 1) + kParameterBits + least;
+  coding.bits += 1 + wide_gamma_code_bits(coding.factor - 1) + kParameterBits + least;
   return coding;
 }
 
 // The median of some evenly spread differences is as good as that of all.
-uint64_t middle_of(std::span<const uint64_t> differences) {
+uint64_t sampled_median(std::span<const uint64_t> differences) {
   std::array<int64_t, 31> some{};
   for (size_t i = 0; i < some.size(); ++i)
     some[i] = static_cast<int64_t>(differences[i * differences.size() / some.size()]);
@@ -176,13 +176,13 @@ Coding cheapest_coding(std::span<const uint64_t> column) {
   for (unsigned order = 0; order <= kOrderMax && order < numbers.size(); ++order) {
     if (order > 0) {
       differentiate(numbers, order);
-      head_bits += wide_bits(zigzag(numbers[order - 1]));
+      head_bits += wide_gamma_code_bits(zigzag(numbers[order - 1]));
     }
     const auto differences = std::span<const uint64_t>(numbers).subspan(order);
     const uint64_t least = std::ranges::min(differences, {}, [](uint64_t n) { return static_cast<int64_t>(n); });
     for (const bool centred : {false, true}) {
       Coding coding = cheapest_packing(
-          {.order = order, .centred = centred, .base = centred ? middle_of(differences) : least}, differences);
+          {.order = order, .centred = centred, .base = centred ? sampled_median(differences) : least}, differences);
       coding.bits += head_bits;
       if (coding.bits < best.bits) best = coding;
       if (coding.packing == ResiduePacking::kZeros) return best;

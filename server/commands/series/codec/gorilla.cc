@@ -15,7 +15,7 @@ constexpr uint64_t kEscape = 0xffff'ffff;  // 64 bits follow
 constexpr unsigned kLeadingBits = 5, kWidthBits = 6;
 constexpr unsigned kLeadingMax = (1U << kLeadingBits) - 1;
 
-void put_change(BitWriter& out, uint64_t change) {
+void put_delta_of_delta(BitWriter& out, uint64_t change) {
   const uint64_t code = zigzag(change);
   for (unsigned ones = 0; ones < kLongestPrefix; ++ones) {
     if (width_of(code) <= kChangeBits[ones])
@@ -26,7 +26,7 @@ void put_change(BitWriter& out, uint64_t change) {
   if (code >= kEscape) out.put(code, 64);
 }
 
-uint64_t take_change(BitReader& in) {
+uint64_t take_delta_of_delta(BitReader& in) {
   const unsigned ones = std::min(static_cast<unsigned>(std::countr_one(in.peek())), kLongestPrefix);
   in.skip(std::min(ones + 1, kLongestPrefix));
   if (ones == 0) return 0;
@@ -44,7 +44,7 @@ void GorillaEncoder::append(std::string& tail, Sample sample) {
 
 void GorillaEncoder::put(BitWriter& out, Sample sample) {
   const uint64_t step = sample.ms - last_ms_;
-  count_ < 2 ? out.put_varint(step) : put_change(out, step - last_step_);
+  count_ < 2 ? out.put_varint(step) : put_delta_of_delta(out, step - last_step_);
   count_ == 0 ? out.put(sample.bits(), 64) : put_xor(out, sample.bits() ^ last_bits_);
   last_step_ = count_ == 0 ? 0 : step;
   last_ms_ = sample.ms;
@@ -109,7 +109,7 @@ bool decode_gorilla(std::string_view stream, uint32_t count, Samples& out, uint6
   unsigned width = 0, trailing = 0;
   samples.front() = {ms, std::bit_cast<double>(bits)};
   for (Sample& sample : samples.subspan(1)) {
-    step = &sample == &samples[1] ? in.take_varint() : step + take_change(in);
+    step = &sample == &samples[1] ? in.take_varint() : step + take_delta_of_delta(in);
     ms += step;
     wrong |= (step - 1) | step | ms;
     const uint64_t head = in.peek();

@@ -17,7 +17,7 @@ constexpr uint64_t kKeyPageWork = 8192;  // A page ends after this many units of
 constexpr size_t kKeyspaceIdBytes = 4, kSlotAt = 5;
 
 // The rows of a database have another id than their keyspace, and a FLUSHDB changes it.
-std::string with_id(KeyspaceId id, std::string_view row_key) {
+std::string with_keyspace_id(KeyspaceId id, std::string_view row_key) {
   std::string changed;
   put_big_u32(changed, id.value);
   return changed.append(row_key.substr(std::min(kKeyspaceIdBytes, row_key.size())));
@@ -121,11 +121,11 @@ EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
   if (!range.holds(ctx.slot, argv[1])) return fail(ctx, kRangeReshaped);
   const std::string range_end =
       is_ordered(range.keyspace_id) ? range.end_key : sharding::slot_bound(range.keyspace_id, range.last_slot + 1);
-  const Stretch here{with_id(ctx.keyspace, argv[2]),
-                     with_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
+  const Stretch here{with_keyspace_id(ctx.keyspace, argv[2]),
+                     with_keyspace_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
   KeyPage page;
   if (!find_keys(ctx, *filter, here, page)) return EvalStatus::kNeedsRows;
-  page.next = with_id(range.keyspace_id, page.next);
+  page.next = with_keyspace_id(range.keyspace_id, page.next);
   return answer(ctx, page.encode());
 }
 }  // namespace

@@ -38,7 +38,7 @@ class Plotter {
   uint64_t bucket_end_ = 0;
 };
 
-std::optional<uint64_t> outermost_time(Call& call, std::string_view key, Query query, bool last) {
+std::optional<uint64_t> first_or_last_sample_time(Call& call, std::string_view key, Query query, bool last) {
   query.reverse = last;
   query.count = 1;
   std::optional<uint64_t> ms;
@@ -59,7 +59,8 @@ void run_plot(Call& call) {
   std::optional<Labels> labels = labels_of(call, key);
   if (!labels) return call.reply.null();
   Plot plot{std::move(*labels), 0, {}};
-  const auto first = outermost_time(call, key, query, false), last = outermost_time(call, key, query, true);
+  const auto first = first_or_last_sample_time(call, key, query, false),
+             last = first_or_last_sample_time(call, key, query, true);
   if (first && last && call.ok()) {
     plot.bucket_ms = (*last - *first) / static_cast<uint64_t>(width) + 1;
     Plotter plotter(plot, *first);

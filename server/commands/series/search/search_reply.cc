@@ -9,7 +9,7 @@ namespace cairn::server::series {
 namespace {
 
 // The values of one time are reduced in the order of their keys.
-Samples reduced(const std::vector<Found>& members, Aggregator reducer, const Query& query) {
+Samples reduce_across_series(const std::vector<Found>& members, Aggregator reducer, const Query& query) {
   Samples all;
   for (const Found& member : members) append_unpacked(all, member.samples);
   std::ranges::stable_sort(all, [&](Sample a, Sample b) { return query.reverse ? a.ms > b.ms : a.ms < b.ms; });
@@ -95,7 +95,7 @@ class SearchReply {
       begin_list("sources", members.size());
       for (const Found& member : members) reply_.bulk(member.key);
     }
-    write_samples(reduced(members, reducer, shape_.query));
+    write_samples(reduce_across_series(members, reducer, shape_.query));
   }
 
   void begin_list(std::string_view name, size_t count) {

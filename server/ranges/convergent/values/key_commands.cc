@@ -366,8 +366,9 @@ size_t argument_payload_bytes(Argv argv) {
   return bytes;
 }
 
-std::string merge_refusal(const CommandSpec& spec, Argv argv) {
-  if (const auto restored = RestoredWrite::of(spec, argv)) return merge_refusal(*restored->spec, restored->argv);
+std::string unmergeable_command_error(const CommandSpec& spec, Argv argv) {
+  if (const auto restored = RestoredWrite::of(spec, argv))
+    return unmergeable_command_error(*restored->spec, restored->argv);
   if ((spec.categories & kAclTimeSeries) != 0)
     return "ERR a time series cannot be expressed as a merge, and this keyspace has no single leader";
   const bool of_client = !is_internal(spec.name) || &spec == &kMemoryUsageCommand;

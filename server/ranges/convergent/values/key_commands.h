@@ -11,10 +11,10 @@
 namespace cairn::server {
 
 // The error for a command that no merge can express, or that brings more than a key holds. Empty: it may run.
-std::string merge_refusal(const CommandSpec& spec, Argv argv);
+std::string unmergeable_command_error(const CommandSpec& spec, Argv argv);
 // Estimates the bytes that a command adds to its key: the arguments after the key, with an overhead for each.
 size_t argument_payload_bytes(Argv argv);
-// The key of a command that merge_refusal() accepts, or its first key if it has several.
+// The key of a command that unmergeable_command_error() accepts, or its first key if it has several.
 std::string_view key_of(const CommandSpec& spec, Argv argv);
 // A write is blind if neither its reply nor the state that it leaves depends on what the key held.
 bool is_blind_write(const CommandSpec& spec, bool siblings);

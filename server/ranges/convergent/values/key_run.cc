@@ -5,8 +5,8 @@
 
 namespace cairn::server {
 
-KeyRun run_on_rows(const CommandCall& command, std::string_view own, const OtherRows& others,
-                   const KeyContext& context) {
+KeyRun merge_rows_and_run_command(const CommandCall& command, std::string_view own, const OtherRows& others,
+                                  const KeyContext& context) {
   KeyRun run;
   for (const auto& [source, row] : others) {
     MergedRow merged = row.empty() ? MergedRow() : merge_rows(run.next ? *run.next : own, row);

@@ -22,9 +22,9 @@ struct KeyRun {
   bool wrote = false;
 };
 
-KeyRun run_on_rows(const CommandCall& command, std::string_view own, const OtherRows& others,
-                   const KeyContext& context);
-// The bytes that run_on_rows() would decode, or 0 if they are so few that the range loop can do it.
+KeyRun merge_rows_and_run_command(const CommandCall& command, std::string_view own, const OtherRows& others,
+                                  const KeyContext& context);
+// The bytes that merge_rows_and_run_command() would decode, or 0 if they are so few that the range loop can do it.
 size_t bytes_to_decode_in_background(const CommandCall& command, std::string_view own, const OtherRows& others,
                                      bool siblings);
 

@@ -24,7 +24,7 @@ void LargeChanges::begin(const Change& change) {
     if (!*began) return std::optional<std::string>();
     loop_.run_long_command([base, work = std::move(work)]() mutable { work(); },
                            [weak = std::weak_ptr(self_), waiting = std::weak_ptr(change), base] {
-                             if (const auto self = weak.lock()) (*self)->apply(waiting.lock(), base);
+                             if (const auto self = weak.lock()) (*self)->store_result_or_retry(waiting.lock(), base);
                            });
     return std::optional<std::string>();
   };
@@ -33,7 +33,7 @@ void LargeChanges::begin(const Change& change) {
   });
 }
 
-void LargeChanges::apply(const Change& change, const std::shared_ptr<const std::string>& base) {
+void LargeChanges::store_result_or_retry(const Change& change, const std::shared_ptr<const std::string>& base) {
   const auto stale = std::make_shared<bool>(false);
   const auto edit = [this, change, base, stale](std::string_view row) -> std::optional<std::string> {
     *stale = row != *base;

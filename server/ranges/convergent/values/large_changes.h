@@ -53,7 +53,7 @@ class LargeChanges {
  private:
   using Change = std::shared_ptr<LargeChange>;
   void begin(const Change& change);
-  void apply(const Change& change, const std::shared_ptr<const std::string>& base);
+  void store_result_or_retry(const Change& change, const std::shared_ptr<const std::string>& base);
   void dequeue(const Change& change);
   void finish(const Change& change, std::string_view error);
 

@@ -54,12 +54,12 @@ TEST_CASE("a connection has an answer to each of its commands, and to no other")
     INFO(spec.name);
     const bool transactional = spec.session >= SessionCommand::kMulti;
     const bool own = spec.place == CommandPlace::kConnection && !transactional;
-    if (!has_subcommands(spec)) CHECK((find_answer(spec, nullptr) != nullptr) == own);
+    if (!has_subcommands(spec)) CHECK((find_command_handler(spec, nullptr) != nullptr) == own);
   }
   for (const SubcommandSpec& subcommand : subcommand_table()) {
     INFO(subcommand.container << ' ' << subcommand.name);
     const CommandSpec& container = *find_command(subcommand.container);
-    CHECK((container.evaluate != nullptr || find_answer(container, &subcommand) != nullptr));
+    CHECK((container.evaluate != nullptr || find_command_handler(container, &subcommand) != nullptr));
   }
 }
 

@@ -37,9 +37,9 @@ TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those t
   WaitingCommand &large = *add("a"), &small = *add("b");
   queues.hold(large, WaitsFor::kAdmission);
   queues.hold(small, WaitsFor::kAdmission);
-  queues.hold(*queues.release(WaitsFor::kAdmission), WaitsFor::kAdmission);
+  queues.hold(*queues.pop_held_command(WaitsFor::kAdmission), WaitsFor::kAdmission);
   queues.rotate_held(1);
-  CHECK(queues.release(WaitsFor::kAdmission) == &large);
+  CHECK(queues.pop_held_command(WaitsFor::kAdmission) == &large);
   CHECK(runs(large));
   CHECK_FALSE(runs(small));
 }

@@ -26,7 +26,7 @@ struct StreamPair {
              std::vector<std::string> names = {}, size_t at_once = 1U << 20)
       : server(TlsStream::accept(std::move(of_server))),
         client(TlsStream::connect(std::move(of_client), std::move(names))) {
-    client->shake();
+    client->continue_tls_handshake();
     while (!client->output().empty() || !server->output().empty()) {
       pass(*client, *server, at_once);
       pass(*server, *client, at_once);
@@ -43,7 +43,7 @@ struct StreamPair {
     const std::string_view bytes = from.output().substr(0, at_most);
     to.feed(bytes);
     from.sent(bytes.size());
-    to.shake();
+    to.continue_tls_handshake();
     return drain(to, room);
   }
 

@@ -20,7 +20,8 @@ struct RetainingStore {
   std::string back_up(const KeysByDatabase& keys, RetentionNotes notes = {}) {
     now_ms += 300'000;
     if (!backups.empty())
-      notes.losses = losses_after(backups.front(), keys_lost_in_mass_deletion(last_keys, keys, {9}), now_ms);
+      notes.losses =
+          updated_mass_deletion_holds(backups.front(), keys_lost_in_mass_deletion(last_keys, keys, {9}), now_ms);
     last_keys = keys;
     backups.insert(backups.begin(), {std::to_string(++serial), now_ms, !notes.skipped_census, notes});
     for (const std::string& id : expired_backups(backups, schedule, restore_sources(catalog, "main")))
@@ -29,7 +30,7 @@ struct RetainingStore {
     return backups.front().id;
   }
   void run_job(const BackupOrder& order, Result<std::string> outcome) {
-    REQUIRE(catalog.begin(order, now_ms).has_value());
+    REQUIRE(catalog.start_job(order, now_ms).has_value());
     catalog.end(std::move(outcome), now_ms);
     catalog = BackupCatalog::decode(catalog.encode());
   }
@@ -53,7 +54,7 @@ TEST_CASE_METHOD(RetainingStore, "the last backup before a loss stays for seven 
   now_ms += 30 * kBackupDayMs;
   for (const uint64_t keys : {0U, 1U, 2000U, 2000U}) back_up({{0, keys}});
   CHECK((has(last) && !has(older) && backups.size() == 3));
-  CHECK(hold_on(backups.back(), backups.front(), {})->before == "the loss of 1000 keys");
+  CHECK(retention_hold_for(backups.back(), backups.front(), {})->before == "the loss of 1000 keys");
   now_ms += 6 * kBackupDayMs;
   back_up({{0, 2000}});
   CHECK(has(last));
@@ -90,7 +91,7 @@ TEST_CASE_METHOD(RetainingStore, "the backup that a restore has asked for stays 
   const uint64_t until_ms = now_ms + kHoldMs;
   for (size_t round = 0; round < 3 * BackupCatalog::kEndedKept; ++round) back_up({{0, 10}});
   CHECK((has(wanted) && !has(namesake)));
-  const auto hold = hold_on(backups.back(), backups.front(), restore_sources(catalog, "main"));
+  const auto hold = retention_hold_for(backups.back(), backups.front(), restore_sources(catalog, "main"));
   CHECK((hold && hold->before.empty() && hold->until_ms == until_ms));
   now_ms = until_ms;
   back_up({{0, 10}});
@@ -158,7 +159,7 @@ TEST_CASE("flushes share a backup that begins after them, and it comes before an
 
 TEST_CASE("a restore that replaces keeps its fence through its backup, and empties nothing without it") {
   BackupCatalog catalog;
-  REQUIRE(catalog.begin({.kind = BackupOrder::Kind::kRestore, .backup = "old", .replace = true}, 1).has_value());
+  REQUIRE(catalog.start_job({.kind = BackupOrder::Kind::kRestore, .backup = "old", .replace = true}, 1).has_value());
   catalog.job->admit_restore({7});
   catalog.job->pause_for_backup("main", 2);
   CHECK(RestoreFence::of_row(catalog.encode()).databases == std::vector<uint64_t>{7});
@@ -172,6 +173,6 @@ TEST_CASE("a restore that replaces keeps its fence through its backup, and empti
   catalog.end(std::string("complete"), 3);
   CHECK((catalog.job->stage == BackupJob::Stage::kEmpty && catalog.job->order.replace && catalog.ended.empty()));
   const std::string emptying = catalog.job->fence().import;
-  catalog.job->end_emptying();
+  catalog.job->restart_after_keyspaces_emptied();
   CHECK((catalog.job->fence().import != emptying && !catalog.job->must_save_first()));
 }

@@ -121,12 +121,12 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
   CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator, kBuildLevel).has_value());
   CHECK_FALSE(table.delete_user("root", Role::kNone).has_value());
   REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin, kBuildLevel).has_value());
-  CHECK(table.follow_keyspaces({{20, KeyspaceId{5}}}));
+  CHECK(table.revoke_deleted_databases({{20, KeyspaceId{5}}}));
   table = UserTable::decode(table.encode());
   CHECK(table.find("root")->role == Role::kAdmin);
-  CHECK_FALSE(table.follow_keyspaces({{20, KeyspaceId{5}}}));
-  CHECK(table.follow_keyspaces({{20, KeyspaceId{6}}}));
-  CHECK(table.find("root")->selectors.front().database_word() == "db=1");
+  CHECK_FALSE(table.revoke_deleted_databases({{20, KeyspaceId{5}}}));
+  CHECK(table.revoke_deleted_databases({{20, KeyspaceId{6}}}));
+  CHECK(table.find("root")->selectors.front().database_rule_word() == "db=1");
 }
 
 TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by it") {

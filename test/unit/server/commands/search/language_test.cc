@@ -93,8 +93,8 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
   for (size_t bytes = 0; bytes < index.encode().size(); ++bytes)
     REQUIRE(!Definition::decode(index.encode().substr(0, bytes)));
   CHECK((index.covers("b:1") && !index.covers("c:1")));
-  CHECK((is_unique(index, piece_term(0, "x")) && !is_unique(index, missing_term(0)) &&
-         !is_unique(index, piece_term(1, "x"))));
+  CHECK((is_unique(index, word_or_tag_term(0, "x")) && !is_unique(index, term_for_missing_field(0)) &&
+         !is_unique(index, word_or_tag_term(1, "x"))));
 
   for (const auto& [words, message] :
        Cases{{"ON XML SCHEMA a TAG", "ERR unknown argument 'XML'"},
@@ -150,8 +150,8 @@ TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
                                                         "\4\1fox"s, "\4\1ärger"s, "\5\1e-mail"s});
   CHECK(terms_of(index, hashes[3]).terms == std::vector{"\0"s});
   CHECK(terms_of(index, hashes[4]).failure == "'n' is not a number");
-  CHECK(piece_term(0, repeated_text("a", 254)).size() == 256);
-  CHECK(piece_term(0, repeated_text("a", 1'000'000)).substr(255) ==
+  CHECK(word_or_tag_term(0, repeated_text("a", 254)).size() == 256);
+  CHECK(word_or_tag_term(0, repeated_text("a", 1'000'000)).substr(255) ==
         "a\xcd\xc7\x6e\x5c\x99\x14\xfb\x92\x81\xa1\xc7\xe2\x84\xd7\x3e\x67");
   std::string text = "AZ ÀÞ× ŁŸŽİ ΆΣς ЁЯ Ệ \xC3 \xE1\xB8";
   fold_case(text, CaseFolding::kFixedTable);

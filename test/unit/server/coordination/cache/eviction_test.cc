@@ -49,9 +49,9 @@ TEST_CASE("the old size of a silent leader costs the others no keys") {
 TEST_CASE("writes that are not weighed yet make others wait, and evict nothing") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(3000)});
-  balance.wrote(300);
+  balance.record_written_bytes(300);
   CHECK(balance.admits());
-  balance.wrote(1);
+  balance.record_written_bytes(1);
   CHECK_FALSE(balance.admits());
   set_ranges(balance, kLruLimit, {sized_range(3000)}, 301);
   CHECK(balance.own_excess() == 0);
@@ -62,9 +62,9 @@ TEST_CASE("far above the limit, writes may add half of what is evicted") {
   set_ranges(balance, kLruLimit, {sized_range(100'000)});
   CHECK_FALSE(balance.admits());
   set_ranges(balance, kLruLimit, {sized_range(99'000)});
-  balance.wrote(499);
+  balance.record_written_bytes(499);
   CHECK(balance.admits());
-  balance.wrote(1);
+  balance.record_written_bytes(1);
   CHECK_FALSE(balance.admits());
 }
 
@@ -77,7 +77,7 @@ TEST_CASE("a keyspace is full only if no range has a key that the policy may evi
   CHECK((!balance.full() && balance.own_excess() == 50));
   set_ranges(balance, limit, {sized_range(3000), sized_range(250, SizeLeader::kPeer)});
   CHECK((balance.full() && balance.admits()));
-  balance.wrote(20);  // It may have been a deletion.
+  balance.record_written_bytes(20);  // It may have been a deletion.
   CHECK_FALSE(balance.admits());
 }
 
@@ -89,7 +89,7 @@ TEST_CASE("the pieces of unfinished writes fill no keyspace that may evict all k
   set_ranges(balance, {3200, policy}, {pieces});
   CHECK(balance.full() == is_volatile(policy));
   CHECK(balance.admits());  // The next piece runs, although nothing was evicted.
-  balance.wrote(20);
+  balance.record_written_bytes(20);
   CHECK_FALSE(balance.admits());
 }
 
@@ -177,11 +177,11 @@ TEST_CASE("a node with only good keys leaves the excess to the others") {
   const NodeRanks good{1000, {40, 30, 20, 10}}, bad{1000, {900, 800, 700, 600}};
   SizeBalance balance;
   for (const bool is_good : {true, false}) {
-    balance.set_cold_fractions(compare_ranks(is_good ? good : bad, std::array{is_good ? bad : good}));
+    balance.set_cold_fractions(cold_key_fractions(is_good ? good : bad, std::array{is_good ? bad : good}));
     set_ranges(balance, kLruLimit, {sized_range(2000), sized_range(2000, SizeLeader::kPeer)});
     CHECK(balance.own_excess() == (is_good ? 0 : 800));
   }
-  const SizeBalance::ColdFractions alike = compare_ranks(bad, std::array{bad, bad});
+  const SizeBalance::ColdFractions alike = cold_key_fractions(bad, std::array{bad, bad});
   CHECK((alike.own > 0 && alike.own == alike.of_peers));
   const EvictionRanksFrame told{{3}, 2, bad};
   const std::string frame = told.encode();

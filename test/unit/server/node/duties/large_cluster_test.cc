@@ -62,9 +62,9 @@ TEST_CASE_METHOD(RestingNodes, "rare reports keep a cluster healthy, and a chang
   const NodeHealthMonitor& health = outsider->node->health();
   CHECK_FALSE(h.run_until([&] { return !health.summary().survives_a_loss(); }, 10 * kSecond));
   const NodeId id = leader->node->identity().node;
-  REQUIRE(health.takes_leadership(id));
+  REQUIRE(health.can_accept_leadership(id));
   leader->node->drain(kSecond, [] {});
-  CHECK(h.run_until([&] { return !health.takes_leadership(id); }, 400 * kMillisecond));
+  CHECK(h.run_until([&] { return !health.can_accept_leadership(id); }, 400 * kMillisecond));
 }
 
 TEST_CASE_METHOD(RestingNodes, "streams of notices do not rest while a client caches", "[resting]") {

@@ -633,16 +633,16 @@ TEST_CASE("refusals of a stream that has ended do not count for the next one") {
   };
   add(forwarding, "a", 1);
   for (int i = 0; i < 3; ++i) {
-    refused.refuse(target(), kRange);
+    refused.mark_stream_refused(target(), kRange);
     answer(forwarding, host.frames.back(), kRefused);
     forwarding.pump_all();
-    REQUIRE_FALSE(refused.refused(target(), kRange));
+    REQUIRE_FALSE(refused.is_stream_refused(target(), kRange));
   }
   answer(forwarding, host.frames.back(), kOkFrame);
   REQUIRE_FALSE(forwarding.busy(7, kRange));
   add(forwarding, "b", 2);
   REQUIRE(host.frames.size() == 5);
-  CHECK_FALSE(refused.refused(target(), kRange));
+  CHECK_FALSE(refused.is_stream_refused(target(), kRange));
 }
 
 TEST_CASE("refusals of a node's former life do not count for the next one") {
@@ -650,15 +650,15 @@ TEST_CASE("refusals of a node's former life do not count for the next one") {
   const auto target = [](uint64_t life, uint64_t epoch) {
     return ReplyTarget{ReplyTarget::Kind::kPeer, {2}, (life << kRequestBits) + 9, 7, epoch};
   };
-  refused.refuse(target(4, 300), kRange);
-  CHECK(refused.refused(target(4, 300), kRange));
-  CHECK_FALSE(refused.refused(target(4, 301), kRange));
-  refused.refuse(target(4, 300), kRange);
-  CHECK_FALSE(refused.refused(target(5, 1), kRange));
-  refused.refuse(target(5, 1), kRange);
-  refused.refuse(target(4, 300), kRange);  // late
-  CHECK(refused.refused(target(5, 1), kRange));
-  CHECK_FALSE(refused.refused(target(5, 2), kRange));
+  refused.mark_stream_refused(target(4, 300), kRange);
+  CHECK(refused.is_stream_refused(target(4, 300), kRange));
+  CHECK_FALSE(refused.is_stream_refused(target(4, 301), kRange));
+  refused.mark_stream_refused(target(4, 300), kRange);
+  CHECK_FALSE(refused.is_stream_refused(target(5, 1), kRange));
+  refused.mark_stream_refused(target(5, 1), kRange);
+  refused.mark_stream_refused(target(4, 300), kRange);  // late
+  CHECK(refused.is_stream_refused(target(5, 1), kRange));
+  CHECK_FALSE(refused.is_stream_refused(target(5, 2), kRange));
 }
 
 TEST_CASE("a write is given up when the way is lost that its answer may take") {
