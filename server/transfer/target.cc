@@ -66,7 +66,8 @@ Result<TargetFacts> TargetFacts::of(Target& target) {
     if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
   }
   CAIRN_TRY(const std::string info, target.call(0, {"INFO", "consensus"}));
-  facts.takes_modules = facts.is_upgraded = info.starts_with('-');
+  facts.takes_modules = info.starts_with('-');
+  facts.is_upgraded = false;  // No key is left out for good on a guess, so an unknown level counts as too low.
   for (const auto part : std::views::split(info, '\n')) {
     const std::string line(part.begin(), part.end());
     unsigned number = 0;

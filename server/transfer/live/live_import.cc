@@ -223,8 +223,9 @@ class LiveImport {
       if (spool.refused().contains(*refused)) return done;
       if (!job_.facts.is_upgraded) {
         done.error().message +=
-            ". The cluster is not upgraded to the version of this cairnd, and may accept the write afterwards. Finish "
-            "the upgrade and run the import again, or import with the cluster's version";
+            ". When the import began, the cluster was older than this cairnd or denied INFO, so it may accept the "
+            "write later. Finish the upgrade or allow INFO, and run the import again. Or import with the cluster's "
+            "version";
         return done;
       }
       if (!job_.choices.skip_unsupported) {
