@@ -256,7 +256,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 // During a rolling upgrade, a command or option is refused until every node knows it.
 [[gnu::always_inline]] inline auto CommandAdmission::check_cluster_level(const IncomingCommand& incoming) -> Verdict {
   const CommandSpec& spec = *incoming.command.spec;
-  const CommandSpec& newest = incoming.has_token && kOnceCommands[0].level > spec.level ? kOnceCommands[0] : spec;
+  const CommandSpec& newest = incoming.has_token && kTokensLevel > spec.level ? *incoming.with_token().spec : spec;
   if (newest.level > kFirstLevel && newest.level > sink_.level()) {
     return refuse(kNotAllowed, sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
                                                   : needs_level(newest.name, newest.level));
