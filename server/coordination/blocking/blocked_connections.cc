@@ -1,6 +1,8 @@
 #include "server/coordination/blocking/blocked_connections.h"
 
 #include "base/assert.h"
+#include "server/resp/error_texts.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 
@@ -27,6 +29,9 @@ void BlockedCommand::remove_from_table() {
 
 void BlockedCommand::finish(std::string_view reply) {
   remove_from_table();
+  // Whichever part has withdrawn the last attempt, an earlier attempt may have created the consumer.
+  if (is_error(reply, kClientClosed) && call_.spec != nullptr && call_.spec->name == "XREADGROUP")
+    return range_router_.deliver(call_.target, error_reply(std::string(kClientClosed).append(kConsumerMayExist)));
   range_router_.deliver(call_.target, reply);
 }
 
@@ -34,10 +39,7 @@ void BlockedCommand::finish_without_element() {
   std::string text;
   RespWriter reply(text, call_.proto);
   if (end_ == Unblock::kError) reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
-  if (end_ == Unblock::kClosed) {
-    const bool has_consumer = call_.spec != nullptr && call_.spec->name == "XREADGROUP";
-    reply.error(std::string(kClientClosed).append(has_consumer ? kConsumerMayExist : ""));
-  }
+  if (end_ == Unblock::kClosed) reply.error(kClientClosed);
   if (text.empty()) reply.null_array();
   finish(text);
 }
