@@ -137,6 +137,22 @@ def refused_write(workspace):
         expect(new("MGET", "long", "count") == [None, b"1"], "the other key")
 
 
+def refused_at_unknown_level(workspace):
+    """Without INFO the importer cannot tell whether an upgrade would help, so it must keep the key."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    with redis(workspace) as old, node.client_connection() as new:
+        run_all(new, [("ACL", "SETUSER", "default", "-info")])
+        run_all(old, [("SET", "long", "kept")])
+        with following(workspace, old, to(node), "--skip-unsupported") as importer:
+            try:
+                caught_up(workspace, old)
+                run_all(old, [("SETRANGE", "long", 40_000_000, "x")])
+                expect(importer.wait(60) == 1 and "allow INFO" in said(workspace), said(workspace))
+            finally:
+                importer.kill()
+        expect(new("GET", "long") == b"kept", "the key of the refused write")
+
+
 def refused_before_upgrade(workspace, released):
     """A release refuses a bitmap of this size, with an error that does not mention levels. Its key must not be left out."""
     node = Cluster(workspace.path, 1, {**FEW_RANGES, "cluster.upgrade_delay": 0}, released).start().nodes[0]
@@ -221,6 +237,7 @@ def main():
     runner.check_with("VALKEY_9", "flushed_slot",
                       lambda w, program: key_stays_absent(w, program, [("CLUSTER", "FLUSHSLOT", slot_of("k"))], "switched"))
     runner.check("left_out_after_refusal", refused_write)
+    runner.check("refused_at_unknown_level", refused_at_unknown_level)
     runner.check_with("CAIRND_RELEASED", "refused_before_upgrade", refused_before_upgrade)
     runner.check("failed_switch", failed_switch)
     runner.check("scan_without_functions", scan_without_functions)
