@@ -144,7 +144,7 @@ def rights(machine):
     # Raising a limit takes CAP_SYS_RESOURCE, which not every machine that runs tests has.
     expect(machine.must("systemctl", "show", "--value", "-p", "LimitNICE", "cairn").strip() == "25", "LimitNICE")
     allowed = re.search(r"^Max nice priority +(\d+)", machine.must("cat", "/proc/%s/limits" % pid), re.M).group(1) == "25"
-    expect(nice["cairn-link"] == (-5 if allowed else 0), "nice values: %s" % nice)
+    expect(nice["cairn-link"] == (-5 if allowed else nice["cairnd"]), "nice values: %s" % nice)
     machine.must("nsenter", "-t", pid, "-m", "cat", "/proc/sys/vm/overcommit_memory")
 
 

@@ -31,6 +31,9 @@ def value_of(result):
 
 
 def submit(n):
+    # On a busy machine the worker needs longer to start than a result may take.
+    while n == 0 and not app.control.ping(limit=1, timeout=1):
+        pass
     for kind, countdown in (("delayed", 0.3), ("retried", None), ("plain", None)):
         result = job.apply_async((kind, n), countdown=countdown)
         say("sent", kind, n)
